@@ -284,13 +284,13 @@ def test_anchor_key_is_not_stored_in_database(prepare_env: dict[str, str]) -> No
 
 
 def test_documented_backup_and_restore_commands_work(compose: Compose, prepare_env: dict[str, str]) -> None:
-    lines = (ROOT / "docs" / "operate.md").read_text().splitlines()
-    backup, restore = (line for line in lines if line.startswith("docker compose run --rm -T"))
-    backup_result = compose.run_documented_command(backup)
+    manual = (ROOT / "docs" / "operate.md").read_text()
+    backup, restore = re.findall(r"docker compose run --rm -T [^']+'[^']+'", manual)
+    backup_result = compose.run_documented_command(f"{backup} > portal.tar")
     assert backup_result.returncode == 0, backup_result.stderr
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
         connection.execute("UPDATE accounts_organisation SET name = 'Renamed since'")
-    restore_result = compose.run_documented_command(restore)
+    restore_result = compose.run_documented_command(f"{restore} < portal.tar")
     assert "2 organisations" in restore_result.stdout, restore_result.stderr
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
         assert connection.execute("SELECT name FROM accounts_organisation ORDER BY name").fetchall() == [("a",), ("b",)]

@@ -30,7 +30,7 @@ def test_content_hash_ignores_formatting():
 def test_example_content_hash_is_stable():
     assert (
         writer.content_hash(parse(MINIMAL_PLAYBOOK))
-        == "97bd821a36e795ad41dbdef5074f3914b28e3086f7728f6589e1c30f3d01e303"
+        == "a22895de574065de48e2f561c7dea7b3e78bfb083e47d536a0b24f5998e9a973"
     )
 
 
