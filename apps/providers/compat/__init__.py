@@ -18,9 +18,9 @@ from pkgutil import resolve_name
 from types import ModuleType
 from typing import Any
 
-from apps.providers.compat.aliases import KEYWORDS, MEMBERS, MODULES, NAMES
+from apps.providers.compat.aliases import CAPABILITY_METHODS, KEYWORDS, MEMBERS, MODULES, NAMES
 
-LEGACY_PACKAGE = "apps.providers.kinds"
+LEGACY_PACKAGES = ("apps.providers.kinds", "apps.providers.places")
 
 
 class LegacyModuleImporter(MetaPathFinder, Loader):
@@ -29,10 +29,10 @@ class LegacyModuleImporter(MetaPathFinder, Loader):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return ModuleSpec(fullname, self, is_package=fullname == LEGACY_PACKAGE) if fullname in MODULES else None
+        return ModuleSpec(fullname, self, is_package=fullname in LEGACY_PACKAGES) if fullname in MODULES else None
 
     def exec_module(self, module: ModuleType) -> None:
-        if module.__name__ == LEGACY_PACKAGE:
+        if module.__name__ in LEGACY_PACKAGES:
             return  # its only attributes are the legacy submodules, which the import system sets
         _patch_classes()
         successor = import_module(MODULES[module.__name__])
@@ -61,24 +61,44 @@ def _patch_classes() -> None:
         if inspect.isclass(owner):
             method = method or "__init__"
             original = inspect.getattr_static(owner, method)
-            wrapper = _accept_old_keywords(getattr(owner, method), keywords)
-            setattr(owner, method, staticmethod(wrapper) if isinstance(original, staticmethod) else wrapper)
+            if isinstance(original, classmethod | staticmethod):
+                setattr(owner, method, type(original)(_accept_old_keywords(original.__func__, keywords)))
+            else:
+                setattr(owner, method, _accept_old_keywords(original, keywords))
     for target, members in MEMBERS.items():
         owner = resolve_name(target)
         for old, new in members.items():
-            member = inspect.getattr_static(owner, new, None)
-            is_method = inspect.isfunction(member) and new not in getattr(owner, "__dataclass_fields__", ())
-            setattr(owner, old, _forward_to(new, member) if is_method else property(attrgetter(new)))
+            setattr(owner, old, _build_member_alias(owner, old, new))
+        _honour_old_overrides(owner, members)
+    _honour_old_overrides(resolve_name("rollback_portal.sdk:Provider"), CAPABILITY_METHODS)
 
 
-def _forward_to(name: str, method: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a method that calls `name` on the instance, so that the portal's subclasses still override it."""
+def _build_member_alias(owner: type, old: str, new: str) -> object:
+    member = inspect.getattr_static(owner, new, None)
+    if isinstance(member, classmethod | staticmethod):
+        return member
+    if not inspect.isfunction(member) or new in getattr(owner, "__dataclass_fields__", ()):
+        return property(attrgetter(new))
 
-    @functools.wraps(method)
+    @functools.wraps(member)
     def forward(self: object, *args: Any, **kwargs: Any) -> Any:
-        return getattr(self, name)(*args, **kwargs)
+        # Dispatch to the portal's own subclasses, but skip a plugin's override: that is the caller, through super().
+        overrides = (vars(cls)[new] for cls in type(self).__mro__ if new in vars(cls) and old not in vars(cls))
+        return next(overrides, member)(self, *args, **kwargs)
 
     return forward
+
+
+def _honour_old_overrides(owner: Any, members: Mapping[str, str]) -> None:
+    """Make a method that a subclass defines under its old name available under the new name, which the portal calls."""
+
+    def init_subclass(cls: type, **kwargs: Any) -> None:
+        super(owner, cls).__init_subclass__(**kwargs)
+        for old, new in members.items():
+            if old in vars(cls) and new not in vars(cls):
+                setattr(cls, new, vars(cls)[old])
+
+    owner.__init_subclass__ = classmethod(init_subclass)
 
 
 def _accept_old_keywords(function: Callable[..., Any], keywords: Mapping[str, str]) -> Callable[..., Any]:

@@ -20,6 +20,16 @@ MODULES = {
     "apps.providers.kinds.reachable_places": "rollback_portal.sdk.capabilities.discovery",
     "apps.providers.kinds.status_pages": "rollback_portal.sdk.shared.status_pages",
     "apps.providers.kinds.trackers": "rollback_portal.sdk.shared.trackers",
+    "apps.providers.hosting": "rollback_portal.sdk.capabilities.hosting",
+    "apps.providers.variables": "rollback_portal.sdk.capabilities.variables",
+    "apps.providers.conversing": "rollback_portal.sdk.capabilities.chat",
+    "apps.providers.answers": "rollback_portal.sdk.results",
+    "apps.providers.declaring": "rollback_portal.sdk.declarations",
+    "apps.providers.examining": "rollback_portal.sdk.check_support",
+    "apps.providers.alerts": "rollback_portal.sdk.alerts",
+    "apps.providers.redaction": "rollback_portal.sdk.redaction",
+    "apps.providers.places": "rollback_portal.sdk.account_identity",
+    "apps.providers.places.account": "rollback_portal.sdk.account_identity.account",
 }
 
 # Old module: old name to new name.
@@ -176,9 +186,58 @@ NAMES: dict[str, dict[str, str]] = {
         "issue_status": "build_issue_status_check",
         "what_stays": "describe_lasting_tracker_effects",
     },
+    "apps.providers.hosting": {
+        "Live": "LiveRelease",
+        "Pinned": "ProductionPin",
+        "Hosting": "SupportsHosting",
+        "TellingBoth": "SupportsLiveAndPinned",
+    },
+    "apps.providers.variables": {
+        "Change": "VariableChange",
+        "Variables": "SupportsVariables",
+        "fingerprint": "compute_fingerprint",
+        "changes": "diff_variables",
+    },
+    "apps.providers.conversing": {
+        "MOST_MENTIONS": "MAX_MENTIONS",
+        "Deed": "ChatInteraction",
+        "CallingByMail": "SupportsMentionByEmail",
+        "Conversing": "SupportsChat",
+    },
+    "apps.providers.answers": {
+        "Seen": "ObservedState",
+        "Proof": "VerificationStatus",
+        "Settled": "ResolvedParameters",
+        "Airlock": "DestructivePreview",
+    },
+    "apps.providers.declaring": {
+        "moment": "parse_timestamp",
+        "SHARES": "WINDOW_INDEPENDENT_UNITS",
+        "MEASURING": "METRIC_PARAMETERS",
+        "COMPARING": "ROW_COUNT_PARAMETERS",
+        "misfits": "validate_parameters",
+        "window_problems": "validate_measurement",
+    },
+    "apps.providers.examining": {
+        "ReadsOnly": "ReadOnlyProvider",
+        "ends_in_a_check_result": "always_returns_check_result",
+        "unreadable": "unknown_result",
+        "finite": "parse_finite",
+        "measured": "evaluate_measurement",
+    },
+    "apps.providers.alerts": {"MILLISECONDS": "EPOCH_MILLISECONDS_RE", "alert": "build_alert", "plain": "clean_text"},
+    "apps.providers.redaction": {"SHORTEST_SECRET": "MIN_SECRET_LENGTH", "secrets_in": "extract_secrets"},
+    "apps.providers.places.account": {
+        "ANYTHING": "WILDCARD_KIND",
+        "PORTS": "DEFAULT_PORTS",
+        "HERE": "LOOPBACK_HOSTS",
+        "any_same": "any_account_matches",
+        "plain_address": "normalise_url",
+        "server_of": "normalise_netloc",
+    },
 }
 
-# Current class: old member to new member. Members that a plugin overrides were not renamed.
+# Current class: old member to new member.
 MEMBERS: dict[str, dict[str, str]] = {
     "rollback_portal.sdk.declarations:Check": {
         "least_minutes": "get_min_window_minutes",
@@ -215,12 +274,29 @@ MEMBERS: dict[str, dict[str, str]] = {
         "workflow": "workflow_help",
     },
     "rollback_portal.sdk.capabilities.discovery:DiscoveredResource": {"address": "url", "belongs_to": "qualifier"},
+    "rollback_portal.sdk.capabilities.hosting:HostedDeployments": {"found": "deployments", "whole": "is_complete"},
+    "rollback_portal.sdk.capabilities.chat:ChatInteraction": {"words": "arguments"},
+    "rollback_portal.sdk.account_identity.account:Account": {"of": "from_names", "also_called": "with_names"},
+}
+
+# Methods of the capability protocols, as a 0.1.0 plugin defines them on its provider: old name to new name.
+CAPABILITY_METHODS = {
+    "account_of": "build_mention",
+    "say": "post_message",
+    "find": "find_message",
+    "change": "update_message",
+    "whisper": "post_ephemeral",
+    "profile": "get_profile",
+    "deed_of": "parse_interaction",
+    "answer_to": "render_command_response",
+    "signs_by": "get_signing_secret",
 }
 
 # Current function, constructor or method: old keyword to new keyword.
 KEYWORDS: dict[str, dict[str, str]] = {
     "rollback_portal.sdk.declarations:Check.get_min_window_minutes": {"wanted": "requested_minutes"},
     "rollback_portal.sdk.results:Observation": {"under_way": "in_progress"},
+    "rollback_portal.sdk.contract:Provider.offers": {"what": "declaration"},
     "rollback_portal.sdk.contract:Provider.apply": {"sending": "attempt"},
     "rollback_portal.sdk.contract:Provider.observe": {"sending": "attempt"},
     "rollback_portal.sdk.contract:Provider.verify": {"sending": "attempt"},
@@ -303,4 +379,18 @@ KEYWORDS: dict[str, dict[str, str]] = {
     },
     "rollback_portal.sdk.shared.trackers:build_issue_status_check": {"words": "help_texts"},
     "rollback_portal.sdk.shared.trackers:describe_lasting_tracker_effects": {"name": "tracker_name"},
+    "rollback_portal.sdk.capabilities.hosting:HostedDeployments": {"found": "deployments", "whole": "is_complete"},
+    "rollback_portal.sdk.capabilities.chat:ChatInteraction": {"words": "arguments"},
+    "rollback_portal.sdk.declarations:validate_parameters": {"given": "values"},
+    "rollback_portal.sdk.declarations:validate_measurement": {"name": "provider_name", "given": "values"},
+    "rollback_portal.sdk.check_support:ReadOnlyProvider.observe": {"sending": "attempt"},
+    "rollback_portal.sdk.check_support:ReadOnlyProvider.apply": {"sending": "attempt"},
+    "rollback_portal.sdk.check_support:evaluate_measurement": {"given": "parameters"},
+    "rollback_portal.sdk.alerts:clean_text": {"told": "value", "longest": "max_length"},
+    "rollback_portal.sdk.account_identity.account:Account.from_json": {"kept": "payload"},
+    "rollback_portal.sdk.account_identity.account:any_account_matches": {
+        "some": "accounts",
+        "others": "other_accounts",
+    },
+    "rollback_portal.sdk.account_identity.account:normalise_url": {"text": "url"},
 }
