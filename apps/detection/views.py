@@ -167,11 +167,11 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
     context: dict[str, Any] = {
         "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
         "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
-        "alarms": signals_page.list_recent_alarms(request.person),
+        "alerts": signals_page.list_recent_alarms(request.person),
         "watch_form": WatchForm(person=request.person),
         "rule_form": AlertRuleForm(person=request.person),
         "report_form": UserReportForm(person=request.person),
-        "agreement_form": PreApprovalForm(auto_id=False),
+        "pre_approval_form": PreApprovalForm(auto_id=False),
         "modes": MODE_LABELS,
         "may_report": may_in_any_scope(request.person, DECLARE),
         "may_watch": may_in_any_scope(request.person, PROPOSE),

@@ -114,7 +114,7 @@ def dry_run(request: Request) -> HttpResponse:
     if trial is None:
         messages.info(request, "Nothing can be rolled back yet, so there is nothing to try.")
         return redirect("getting_started:start")
-    return render(request, "getting_started/dry_run.html", {"trial": trial})
+    return render(request, "getting_started/dry_run.html", {"simulation": trial})
 
 
 def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
@@ -123,13 +123,15 @@ def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
     environment = progress.hosted_environments.first()
     context = {
         "progress": progress,
-        "production": _with_hosting_findings(progress.listed_environments),
-        "place": environment,
-        "offer": hosted_releases.list_importable(environment) if environment and progress.stage == "releases" else None,
+        "production_environments": _with_hosting_findings(progress.listed_environments),
+        "environment": environment,
+        "import_candidates": hosted_releases.list_importable(environment)
+        if environment and progress.stage == "releases"
+        else None,
         "host_form": ConnectResourceForm("hosting"),
         "approver_form": ApproverForm(request.organisation),
         "may_work_alone": may_work_alone(request.person),
-        "beside": [
+        "optional_roles": [
             (
                 role,
                 title,

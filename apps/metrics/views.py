@@ -34,11 +34,11 @@ def metric_list(request: Request) -> HttpResponse:
         "report": metrics_report,
         "rows": metrics_report.rows if grouping == MONTH else _search_groups(request, metrics_report, grouping),
         "form": form,
-        "by": grouping,
-        "ways": [(option, update_query_string(request, by=option, find="", page="")) for option in GROUPINGS],
-        "file_url": update_query_string(request, format="csv"),
-        "narrowed": update_query_string(request, find="", page=""),
-        "may_aim": metric_targets.may_set_targets(request.person),
+        "grouping": grouping,
+        "grouping_links": [(option, update_query_string(request, by=option, find="", page="")) for option in GROUPINGS],
+        "csv_url": update_query_string(request, format="csv"),
+        "filter_query": update_query_string(request, find="", page=""),
+        "may_set_targets": metric_targets.may_set_targets(request.person),
     }
     return render(request, "figures/figures.html", context)
 
@@ -61,14 +61,14 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
         default_limit=50,
     )
     context = {
-        "measure": metric,
-        "aim": metric.format_value(target.value),
+        "metric": metric,
+        "target_label": metric.format_value(target.value),
         "form": form,
         "cases": page.with_rows([export.build_case(row, metric, target) for row in page]),
-        "only_missing": missed_target is not None,
-        "every_url": update_query_string(request, missing="", after=""),
-        "missing_url": update_query_string(request, missing=1, after=""),
-        "back": update_query_string(request, missing="", after=""),
+        "only_missed": missed_target is not None,
+        "all_cases_url": update_query_string(request, missing="", after=""),
+        "missed_cases_url": update_query_string(request, missing=1, after=""),
+        "filter_query": update_query_string(request, missing="", after=""),
     }
     return render(request, "figures/measure.html", context)
 

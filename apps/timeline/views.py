@@ -28,11 +28,11 @@ def audit_log_page(request: entries.OrganisationRequest) -> HttpResponse:
     )
     verdict = daily_check.load_latest_report()
     context: dict[str, Any] = {
-        "checked": verdict.of(request.organisation) if verdict and verdict.records else None,
-        "events": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
+        "verification": verdict.of(request.organisation) if verdict and verdict.records else None,
+        "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
         "pages": {"onward_url": older_url, "back_url": _build_query_string(request, "") if before else ""},
-        "given": filters,
-        "filtered": any(filters.values()),
+        "filters": filters,
+        "is_filtered": any(filters.values()),
     }
     return render(request, "timeline/audit.html", context)
 

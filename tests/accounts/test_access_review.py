@@ -130,5 +130,5 @@ def test_long_review_is_paginated_but_confirmed_as_a_whole(ada: Person) -> None:
         ["Reader 19", "Reader 20"],
         None,
     )
-    assert first_batch["seal"] == second_batch["seal"] == html_page.context["seal"]
+    assert first_batch["seal"] == second_batch["seal"] == html_page.context["digest"]
     assert len(confirmation.confirm(ada.organisation, reviewed_digest=second_batch["seal"], by=ada).people) == 22

@@ -21,7 +21,7 @@ MODULES = [
     "apps/communications/subscribers/email_texts.py",
 ]
 ALLOWED_WORDS = {"from", "until", "since", "by", "status"}  # what joins a time or a name to its sentence
-FAILURE_HINT = "Write it in apps/communications/status_words.py, and {{ say.ITS_NAME }} here."
+FAILURE_HINT = "Write it in apps/communications/status_words.py, and {{ labels.ITS_NAME }} here."
 
 
 @pytest.mark.parametrize("name", TEMPLATES)
@@ -36,7 +36,7 @@ def test_template_has_no_hardcoded_text(name: str) -> None:
 
 @pytest.mark.parametrize("name", TEMPLATES)
 def test_template_text_constants_exist(name: str) -> None:
-    constant_names = set(re.findall(r"\bsay\.([A-Z_]+)", (ROOT / name).read_text()))
+    constant_names = set(re.findall(r"\blabels\.([A-Z_]+)", (ROOT / name).read_text()))
     assert {word for word in constant_names if not hasattr(status_words, word)} == set()
 
 

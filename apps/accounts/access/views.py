@@ -44,7 +44,7 @@ def group_mappings(request: Request) -> HttpResponse:
                 )
                 return redirect("accounts:groups")
     mappings = GroupMapping.objects.filter(organisation=request.organisation).select_related("role").order_by("group")
-    context = {"mappings": mappings, "form": form, "service": settings.SINGLE_SIGN_ON}
+    context = {"mappings": mappings, "form": form, "sso_provider": settings.SINGLE_SIGN_ON}
     context["waits"] = list_pending_changes(request.organisation)
     return render(request, "accounts/groups.html", context, status=400 if request.method == "POST" else 200)
 
@@ -113,4 +113,4 @@ def _create_service_token(request: Request, cleaned_data: dict[str, Any]) -> dic
         expires_at=timezone.now() + timedelta(days=days) if days else None,
         by=request.person,
     )
-    return {"fresh_token": token, "secret": secret}
+    return {"new_token": token, "secret": secret}

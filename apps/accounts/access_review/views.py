@@ -29,15 +29,15 @@ def show_review(request: Request) -> HttpResponse:
         return csv_response(filename, listing.CSV_COLUMNS, listing.iter_csv_rows(entries), downloaded_by=request.person)
     latest_review = status.latest_review
     context = {
-        "people": search_list(request, entries, get_text=listing.get_search_text, singular="person", plural="people"),
-        "services": listing.list_service_tokens(request.organisation),
-        "seal": listing.compute_digest(entries),
-        "standing": status,
+        "entries": search_list(request, entries, get_text=listing.get_search_text, singular="person", plural="people"),
+        "service_tokens": listing.list_service_tokens(request.organisation),
+        "digest": listing.compute_digest(entries),
+        "review_status": status,
         "changes": confirmation.list_changes_since(latest_review) if latest_review else [],
-        "without_factor": [entry.person.name for entry in entries if entry.is_privileged and not entry.factors],
+        "names_without_mfa": [entry.person.name for entry in entries if entry.is_privileged and not entry.factors],
         "waits": list_pending_changes(request.organisation),
-        "demanded_since": request.organisation.second_factor_since,
-        "has_factor": mfa_policy.has_mfa(request.person.user),
+        "mfa_required_since": request.organisation.second_factor_since,
+        "viewer_has_mfa": mfa_policy.has_mfa(request.person.user),
     }
     return render(request, "accounts/access_review.html", context)
 

@@ -93,10 +93,10 @@ def _render_page(request: Request, importer: Importer, form: ImportForm, preview
         if section_rows
     ]
     context = {
-        "kind": importer,
+        "importer": importer,
         "form": form,
         "preview": preview,
         "groups": groups,
-        "adds": importer.format_count(len(preview_or_empty.new_rows)),
+        "new_count_label": importer.format_count(len(preview_or_empty.new_rows)),
     }
     return render(request, "accounts/list.html", context, status=422 if form.is_bound and form.errors else 200)

@@ -100,7 +100,9 @@ def _render_page(
         section.override_form = (
             override_form[1] if override_form and override_form[0] == section.duty else section.override_form
         )
-    return render(request, "accounts/on_call.html", {"lines": sections}, status=422 if form or override_form else 200)
+    return render(
+        request, "accounts/on_call.html", {"sections": sections}, status=422 if form or override_form else 200
+    )
 
 
 def _build_section(

@@ -39,7 +39,7 @@ def send_invitation(person: Person) -> bool:
         return True
     has_account = person.has_password or person.user.last_login is not None
     link = settings.BASE_URL + reverse("accounts:invitations") if has_account else build_password_link(person)
-    context = {"person": person, "organisation": person.organisation, "link": link, "known": has_account}
+    context = {"person": person, "organisation": person.organisation, "link": link, "has_account": has_account}
     body = render_to_string("account/email/invitation.txt", context)
     try:
         send_mail(f"{person.organisation.name} invites you to Rollback Portal", body, None, [person.email])

@@ -39,10 +39,10 @@ def build_people_context(request: Request) -> dict[str, Any]:
     all_people = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
     search_results = _search_people(request, all_people.prefetch_related("roles").distinct(), "page")
     context = {
-        "found": search_results,
+        "search_results": search_results,
         "on_call": list_on_call(viewer.organisation_id),
         "may_administer": may(viewer, ADMINISTER),
-        "review": confirmation.get_review_status(viewer.organisation) if may(viewer, ADMINISTER) else None,
+        "review_status": confirmation.get_review_status(viewer.organisation) if may(viewer, ADMINISTER) else None,
     }
     return context if search_results.query else {**context, **_build_role_sections(request, all_people)}
 
@@ -52,10 +52,12 @@ def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict
     without_role = all_people.filter(active=True, holdings=None)
     former_members = all_people.filter(active=False).exclude(membership=invited_state)
     return {
-        "held": search_list(request, overview["held"], singular="role", plural="roles", page_param="roles_page"),
+        "active_roles": search_list(
+            request, overview["held"], singular="role", plural="roles", page_param="roles_page"
+        ),
         "gaps": search_list(request, overview["gaps"], singular="gap", plural="gaps", page_param="gaps_page"),
-        "vacant": overview["vacant"],
-        "pairs": search_list(
+        "vacant_roles": overview["vacant"],
+        "duplicate_pairs": search_list(
             request,
             duplicate_accounts.list_active_pairs(request.person.organisation_id),
             singular="pair",
@@ -66,7 +68,7 @@ def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict
         "invited": _search_people(
             request, all_people.filter(membership=invited_state).prefetch_related("roles"), "invited_page"
         ),
-        "gone": _search_people(request, former_members, "gone_page"),
+        "deactivated": _search_people(request, former_members, "gone_page"),
     }
 
 
@@ -87,21 +89,21 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
     held_role_ids = {role.pk for role in person.roles.all()}
     has_accepted = person.membership == Membership.ACCEPTED
     return {
-        "shown": person,
-        "held": [role for role in roles if role.pk in held_role_ids],
-        "free": [role for role in roles if role.pk not in held_role_ids],
-        "deeds": sorted(
+        "member": person,
+        "assigned_roles": [role for role in roles if role.pk in held_role_ids],
+        "available_roles": [role for role in roles if role.pk not in held_role_ids],
+        "permission_labels": sorted(
             {PERMISSION_LABELS[permission] for role in roles if role.pk in held_role_ids for permission in role.rights}
         ),
-        "may_come": person.active or person.is_invited,
-        "accepted": has_accepted,  # the account is private until they accept
+        "is_active_or_invited": person.active or person.is_invited,
+        "has_accepted": has_accepted,  # the account is private until they accept
         "has_password": person.has_password,
         "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
-        "may_call": may(viewer, SEE_INTERNAL),
+        "may_see_phone": may(viewer, SEE_INTERNAL),
         "may_change_contact": viewer.pk == person.pk or bool(may(viewer, ADMINISTER)),
         "may_administer": may(viewer, ADMINISTER),
-        "not_erasable": erasure.get_denial_reason(person, by=viewer) if may(viewer, ADMINISTER) else "",
-        "parts": _build_sections(person) if may(viewer, ADMINISTER) else [],
+        "erasure_denial_reason": erasure.get_denial_reason(person, by=viewer) if may(viewer, ADMINISTER) else "",
+        "sections": _build_sections(person) if may(viewer, ADMINISTER) else [],
         "waits": list_pending_changes(person),
         "tokens": _list_active_tokens(person) if may(viewer, ADMINISTER) else [],
     }
@@ -113,10 +115,10 @@ def build_profile_context(viewer: Person) -> dict[str, Any]:
     return {
         "factors": factors,
         "has_app": any(not factor.is_passkey for factor in factors),
-        "codes_left": mfa.count_unused_codes(viewer.user),
+        "unused_code_count": mfa.count_unused_codes(viewer.user),
         "sessions": sessions.list_active(viewer.user),
         "roles": list(viewer.roles.order_by("name")),
-        "parts": _build_sections(viewer),
+        "sections": _build_sections(viewer),
         "tokens": list(Token.objects.filter(person=viewer).order_by("-created_at")),
     }
 

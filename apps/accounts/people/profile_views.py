@@ -61,7 +61,7 @@ def create_token(request: Request) -> HttpResponse:
                 expires_at=timezone.now() + timedelta(days=days) if days else None,
                 by=request.person,
             )
-            return _render_profile(request, status=201, fresh_token=token, secret=secret)
+            return _render_profile(request, status=201, new_token=token, secret=secret)
     return _render_profile(request, status=400, token_form=form)
 
 

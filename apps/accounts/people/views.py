@@ -58,7 +58,7 @@ def show_person(request: Request, person_id: UUID) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
     if person.erased_at:
-        return render(request, "accounts/erased_person.html", {"shown": person})
+        return render(request, "accounts/erased_person.html", {"member": person})
     return render(request, "accounts/person.html", pages.build_person_context(person, request.person))
 
 

@@ -45,9 +45,9 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     staffing = next(candidate for candidate in all_staffing if candidate.role == role)
     prefetched_role: Any = staffing.role
     return {
-        "shown": staffing,
-        "deeds": _get_permission_labels(staffing.role.rights),
-        "places": [
+        "staffing": staffing,
+        "permission_labels": _get_permission_labels(staffing.role.rights),
+        "scoped_grants": [
             (grant, _get_permission_labels(grant.rights))
             for grant in prefetched_role.given_in
             if can_see(viewer, grant)

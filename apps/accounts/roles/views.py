@@ -104,7 +104,7 @@ def _render_role(request: Request, role: Role, *, status: int = 200, **bound_for
         }
     holders = rest_api.search_list(
         request,
-        context["shown"].holders,
+        context["staffing"].holders,
         get_text=lambda holder: f"{holder.name} {holder.email}",
         singular="person",
         plural="people",

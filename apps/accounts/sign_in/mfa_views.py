@@ -63,7 +63,7 @@ def authenticate(request: HttpRequest) -> HttpResponse:
     code_form = bound_form if isinstance(bound_form, AuthenticateForm) else AuthenticateForm(user=stage.login.user)
     code_form.fields["code"].widget.attrs.pop("placeholder", None)
     passkey_flags = {factor.is_passkey for factor in mfa.list_factors(stage.login.user)}
-    context = {"form": code_form, "has_passkey": True in passkey_flags, "tried": bound_form}
+    context = {"form": code_form, "has_passkey": True in passkey_flags, "submitted_form": bound_form}
     return rate_limits.apply_rate_limit_status(render(request, "mfa/authenticate.html", context), bound_form)
 
 
@@ -97,7 +97,7 @@ def add_authenticator_app(request: Request) -> HttpResponse:
     adapter = get_adapter()
     qr_svg = adapter.build_totp_svg(adapter.build_totp_url(request.user, form.secret))
     qr_data_url = f"data:image/svg+xml;base64,{b64encode(qr_svg.encode()).decode()}"
-    context = {"form": form, "secret": form.secret, "picture": qr_data_url}
+    context = {"form": form, "secret": form.secret, "qr_data_url": qr_data_url}
     return rate_limits.apply_rate_limit_status(
         render(request, "mfa/app.html", context, status=400 if form.is_bound else 200), form
     )
@@ -159,4 +159,6 @@ def _render_recovery_codes(request: Request, codes: list[str], message: str) -> 
         messages.info(request, message)
         return redirect(PROFILE_VIEW)
     next_url = request.session.pop(NEXT_URL_SESSION_KEY, reverse(PROFILE_VIEW))
-    return render(request, "mfa/codes.html", {"codes": codes, "said": message, "onward": next_url}, status=201)
+    return render(
+        request, "mfa/codes.html", {"codes": codes, "success_message": message, "next_url": next_url}, status=201
+    )

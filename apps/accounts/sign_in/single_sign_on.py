@@ -208,8 +208,8 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
     """Return the 403 page that explains why sign-in failed."""
     context = {
         "reason": reason,
-        "service": settings.SINGLE_SIGN_ON,
-        "can_begin": reauthentication.may_enrol_first_factor(request),
+        "sso_provider": settings.SINGLE_SIGN_ON,
+        "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
     }
     return render(request, "socialaccount/refused.html", context, status=403)
 

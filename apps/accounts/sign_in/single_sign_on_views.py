@@ -151,5 +151,5 @@ class CallbackView(OAuth2CallbackView):
 
 def _render_redirect_page(request: HttpRequest, url: str) -> HttpResponse:
     """Redirect through an intermediate page, because CSP form-action 'self' blocks a direct external redirect."""
-    context = {"address": url, "service": settings.SINGLE_SIGN_ON}
+    context = {"redirect_url": url, "sso_provider": settings.SINGLE_SIGN_ON}
     return render(request, "socialaccount/onward.html", context)

@@ -56,8 +56,8 @@ class SignInView(LoginView):
         return {
             **context,
             "demo_sign_ins": read_demo_sign_ins(),
-            "service": settings.SINGLE_SIGN_ON,
-            "not_set_up": "" if Organisation.objects.exists() else settings.CALLED("portal setup-link"),
+            "sso_provider": settings.SINGLE_SIGN_ON,
+            "setup_command": "" if Organisation.objects.exists() else settings.CALLED("portal setup-link"),
             "next": get_next_url(self.request),
         }
 
@@ -90,11 +90,11 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
     if not methods.form_fields:
         request.session[NEXT_URL_SESSION_KEY] = get_next_url(request)  # return here after first-factor setup
     context = {
-        "ways": methods,
+        "methods": methods,
         "forms": forms,
         "next": get_next_url(request),
-        "tried": forms.get(submitted_method),
-        "can_begin": reauthentication.may_enrol_first_factor(request),
+        "submitted_form": forms.get(submitted_method),
+        "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
     }
     return rate_limits.apply_rate_limit_status(
         render(request, "account/reauthenticate.html", context), forms.get(submitted_method)

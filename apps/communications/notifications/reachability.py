@@ -125,8 +125,8 @@ def get_notification_log(approval_request: Question) -> dict[str, Any]:
         if notice.person:
             notices_by_person.setdefault(notice.person, []).append(notice)
     return {
-        "channels": [notice for notice in notices if notice.person is None],
-        "people": list(notices_by_person.items()),
+        "channel_notices": [notice for notice in notices if notice.person is None],
+        "notices_by_person": list(notices_by_person.items()),
     }
 
 
@@ -135,11 +135,11 @@ def get_person_context(person: Person) -> dict[str, Any]:
     channels = RecipientChannels([person], None, person.organisation_id)
     notices = Notice.objects.filter(person=person).select_related("connection", "device", "person")
     return {
-        "reached_by": channels.list_labels(person),
-        "woken_by": [str(channel.label) for channel in channels.list_phone_channels(person)],
-        "calls_leave": channels.phone_connection is not None,
+        "channel_labels": channels.list_labels(person),
+        "phone_channel_labels": [str(channel.label) for channel in channels.list_phone_channels(person)],
+        "has_phone_connection": channels.phone_connection is not None,
         "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
-        "mail_leaves": bool(channels.email_connection or channels.has_email_backend),
-        "channels": [chat.name for chat, _ in channels.chats],
-        "sent": notices.order_by("-created_at")[:MAX_RECENT_NOTICES],  # lazy: queried only if rendered
+        "can_send_email": bool(channels.email_connection or channels.has_email_backend),
+        "chat_names": [chat.name for chat, _ in channels.chats],
+        "recent_notices": notices.order_by("-created_at")[:MAX_RECENT_NOTICES],  # lazy: queried only if rendered
     }

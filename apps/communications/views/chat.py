@@ -37,7 +37,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
         chat_account = accounts.link_account(token, by=request.person)
         messages.success(request, f"What {chat_account.name} presses in {chat_account.place} counts as yours now.")
         return redirect(f"{reverse('accounts:profile')}#chat-accounts")
-    context: dict[str, Any] = {"ticket": token, "profile": profile, "certain": email_matches, "form": form}
+    context: dict[str, Any] = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "communications/link_chat.html", context, status=422 if form.errors else 200)
 
 

@@ -48,7 +48,7 @@ def maintenance_list(request: Request) -> HttpResponse:
     context: dict[str, Any] = {
         "form": form,
         "calendar": get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD),
-        "open": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
+        "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
     }
     return render(request, "communications/maintenance.html", context, status=422 if form.errors else 200)
 
@@ -67,7 +67,7 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
         return _redirect_after_save(
             request, outcome, "Changed. The public status page shows it, and subscribers are mailed."
         )
-    context = {"form": form, "one": maintenance, "stage": maintenance.stage(timezone.now())}
+    context = {"form": form, "maintenance": maintenance, "stage": maintenance.stage(timezone.now())}
     return render(request, "communications/edit_maintenance.html", context, status=422 if form.errors else 200)
 
 

@@ -138,7 +138,7 @@ def notification_log(request: Request, pk: UUID) -> HttpResponse:
     """Show who was notified of an approval request, on which channel, and whether it was delivered and opened."""
     approval_request = get_approval_request(request, pk)
     may(request.person, SEE_INTERNAL, approval_request).raise_if_denied()
-    context = {"question": approval_request, **reachability.get_notification_log(approval_request)}
+    context = {"approval_request": approval_request, **reachability.get_notification_log(approval_request)}
     return render(request, "communications/asked.html", context)
 
 
@@ -153,7 +153,7 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
     context = {
         "form": form or NotificationSettingsForm(initial=initial),
         "devices": devices.list_active(person),
-        "key": devices.get_application_server_key(),
+        "application_server_key": devices.get_application_server_key(),
         **reachability.get_person_context(person),
     }
     return render(request, "communications/ways.html", context, status=status)

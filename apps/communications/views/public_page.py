@@ -121,7 +121,12 @@ def edit_page(request: Request) -> HttpResponse:
         messages.success(request, "Everybody can read the page now." if saved_page.open else "The page is closed.")
         return redirect("communications:edit_public")
     slug = request.organisation.slug
-    context: dict[str, Any] = {"form": form, "page": page, "address": _get_page_url(slug), "parts": search_results}
+    context: dict[str, Any] = {
+        "form": form,
+        "page": page,
+        "page_url": _get_page_url(slug),
+        "environments": search_results,
+    }
     context["snippet"] = EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug)
     return render(request, "communications/edit_public.html", context, status=422 if form.errors else 200)
 

@@ -52,7 +52,7 @@ def route_list(request: Request) -> HttpResponse:
     )
     context = {
         "form": form,
-        "loudness": mention_form,
+        "mention_form": mention_form,
         "channels": search_list(
             request,
             get_channel_inventory(request.person),
@@ -136,13 +136,13 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     )
     context: dict[str, Any] = {
         "incident": incident,
-        "shown": notice_rows,
-        "newest": latest_update,
-        "silent": unnotified_routes,
+        "notice_rows": notice_rows,
+        "latest_update": latest_update,
+        "unnotified_routes": unnotified_routes,
         "strip": build_header_context(incident),
-        "may_tell": may_post_update(request.person, incident),
-        "counterparts": pagerduty_incidents.list_references(incident),
-        "mailed": mailing.count_emails_by_state(incident.pk),
+        "may_post_update": may_post_update(request.person, incident),
+        "linked_incidents": pagerduty_incidents.list_references(incident),
+        "email_counts": mailing.count_emails_by_state(incident.pk),
     }
     return render(request, "communications/sent.html", context)
 

@@ -41,8 +41,8 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
         **live.build_context(incident, oldest_first=oldest_first, audience=link.audience),
         "cursor": stream.get_latest_seq(link.organisation_id),
         "link": link,
-        "word": word,
-        "mails": subscriptions.get_email_connection(link.organisation) is not None,
+        "token": word,
+        "can_subscribe": subscriptions.get_email_connection(link.organisation) is not None,
     }
     response = render(request, "communications/link.html", context)
     return add_privacy_headers(response)

@@ -40,7 +40,7 @@ def subscriber_list(request: Request) -> HttpResponse:
         "rows": matches.with_rows(
             [(subscription, subscriptions.describe_topic(subscription)) for subscription in matches]
         ),
-        "mail": subscriptions.get_email_connection(request.organisation),
+        "email_connection": subscriptions.get_email_connection(request.organisation),
         "counts": all_subscriptions.aggregate(
             heard=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at=None)),
             waiting=Count("pk", filter=Q(confirmed_at=None)),

@@ -59,7 +59,7 @@ def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
         return _make_private(render(request, "communications/subscription_over.html"))
     selected_ids = list(subscription.parts.values_list("component_id", flat=True))
     form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), chosen=selected_ids)
-    context = {"subscription": subscription, "form": form, "word": word, "kept": "kept" in request.GET}
+    context = {"subscription": subscription, "form": form, "token": word, "was_saved": "kept" in request.GET}
     return _make_private(render(request, "communications/subscription.html", context))
 
 
@@ -82,7 +82,7 @@ def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **t
     context = {
         "organisation_name": organisation.name,
         "form": form,
-        "back": _get_return_url(organisation, target),
+        "return_url": _get_return_url(organisation, target),
         **target,
     }
     if request.method == "POST" and form.is_valid():
@@ -99,7 +99,7 @@ def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **t
             return _make_private(render(request, "communications/subscription_asked.html", context))
     elif form.errors:
         status = 422
-    context["possible"] = subscriptions.get_email_connection(organisation) is not None
+    context["can_subscribe"] = subscriptions.get_email_connection(organisation) is not None
     return _make_private(render(request, "communications/subscribe.html", context, status=status))
 
 

@@ -36,9 +36,9 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     context = {
         **live.build_context(incident, oldest_first=_is_oldest_first(request)),
         "cursor": stream.get_latest_seq(request.organisation.pk),
-        "inside": can_see_internal(request.person, incident),
-        "mails": subscriptions.get_email_connection(request.organisation) is not None,
-        "followed": subscriptions.get_unsubscribe_url(request.person, incident),
+        "can_see_internal": can_see_internal(request.person, incident),
+        "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
+        "unsubscribe_url": subscriptions.get_unsubscribe_url(request.person, incident),
     }
     return render(request, "communications/status.html", context)
 
@@ -91,11 +91,11 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
     context = {
         "form": form,
         "incident": incident,
-        "texts": templates,
-        "unmeasured": template.problem if template else "",
+        "message_templates": templates,
+        "template_problem": template.problem if template else "",
         "strip": build_header_context(incident),
-        "others": approval.describe_required_approvers(incident),
-        "kept_back": approval.get_pending(incident).count(),
+        "approvers_by_audience": approval.describe_required_approvers(incident),
+        "pending_count": approval.get_pending(incident).count(),
     }
     return render(request, "communications/update.html", context, status=422 if form.errors else 200)
 
@@ -120,7 +120,7 @@ def edit_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
                 return redirect("communications:waiting", incident.pk)
             messages.success(request, "Corrected. Nobody was mailed again.")
             return redirect(incident)
-    context = {"form": form, "incident": incident, "told": update, "strip": build_header_context(incident)}
+    context = {"form": form, "incident": incident, "update": update, "strip": build_header_context(incident)}
     return render(request, "communications/edit_update.html", context, status=422 if form.errors else 200)
 
 
@@ -137,7 +137,11 @@ def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
 def pending_updates(request: Request, pk: UUID) -> HttpResponse:
     """List the incident's updates that are pending approval. Their authors can withdraw them."""
     incident = get_internal_incident(request, pk)
-    context = {"incident": incident, "words": approval.get_pending(incident), "strip": build_header_context(incident)}
+    context = {
+        "incident": incident,
+        "pending_updates": approval.get_pending(incident),
+        "strip": build_header_context(incident),
+    }
     return render(request, "communications/waiting.html", context)
 
 

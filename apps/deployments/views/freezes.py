@@ -65,10 +65,10 @@ def freeze_list(request: Request) -> HttpResponse:
     )
     context = {
         "form": form,
-        "lines": [_build_row(request, freeze, held_runs, active) for freeze in active],
-        "lifted": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
+        "freeze_rows": [_build_row(request, freeze, held_runs, active) for freeze in active],
+        "lifted_freezes": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
         "may_freeze": permissions.may_freeze_somewhere(request.person),
-        "may_ask": permissions.may_request_lift(request.person),
+        "may_request_lift": permissions.may_request_lift(request.person),
     }
     return render(request, "deployments/freezes.html", context, status=422 if form.is_bound else 200)
 

@@ -51,11 +51,11 @@ def redeployment_list(request: Request, slug: str, name: str) -> HttpResponse:
         "environment": environment,
         "service": environment.service,
         "pin": get_active_pin(environment),
-        "asked": [
-            {"question": approval_request, **content}
+        "redeployments": [
+            {"approval_request": approval_request, **content}
             for approval_request, content in redeployment.list_requests(environment)
         ],
-        "may_ask": permissions.may_register(request.person, environment),
+        "may_request": permissions.may_register(request.person, environment),
         "form": form,
     }
     return render(request, "deployments/redeployments.html", context, status=422 if form.is_bound else 200)

@@ -55,12 +55,12 @@ def list_services(request: Request) -> HttpResponse:
         pk__in=environments.order_by().values("service")
     )
     context = {
-        "lines": environment_page.with_rows(
+        "summaries": environment_page.with_rows(
             summarize_environments(environments.filter(pk__in=[environment.pk for environment in environment_page]))
         ),
-        "releases_seen": permissions.may_see_releases(request.person),
-        "all_releases_seen": release_visibility.unrestricted,
-        "others": search_queryset(
+        "may_see_releases": permissions.may_see_releases(request.person),
+        "may_see_all_releases": release_visibility.unrestricted,
+        "other_services": search_queryset(
             request,
             other_services.order_by("name", "pk"),
             search_fields=SERVICE_SEARCH_FIELDS,
@@ -68,7 +68,7 @@ def list_services(request: Request) -> HttpResponse:
             plural="services",
             page_param="others_page",
         ),
-        "may_describe": permissions.may_manage_services(request.person),
+        "may_manage_services": permissions.may_manage_services(request.person),
         "may_register": DEPLOYMENT_IMPORT.may(request.person),
     }
     return render(request, "deployments/services.html", context)
@@ -90,16 +90,16 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
     service = _get_service_or_404(request, slug)
     context = {
         "service": service,
-        "parts": service_description.list_components(service),
+        "components": service_description.list_components(service),
         "dependencies": service_description.list_dependencies(service, request.person),
         "dependents": Service.objects.visible_to(request.person).filter(dependencies__own=service).distinct(),
-        "shown": build_environment_panels(
+        "panels": build_environment_panels(
             service, get_visibility(request.person), permissions.get_release_visibility(request.person)
         ),
-        "may_describe": permissions.may_manage_services(request.person),
+        "may_manage_services": permissions.may_manage_services(request.person),
         "may_register": permissions.may_register(request.person, service),
-        "may_see_inside": permissions.may_see_freezes(request.person),
-        "free_until": get_default_reservation_end(),
+        "may_see_internal": permissions.may_see_freezes(request.person),
+        "default_reservation_end": get_default_reservation_end(),
     }
     return render(request, "deployments/service.html", context)
 
@@ -152,7 +152,7 @@ def create_deployment(request: Request, slug: str, name: str) -> HttpResponse:
     context = {
         "service": environment.service,
         "environment": environment,
-        "offered": _list_unregistered_releases(environment),
+        "unregistered_releases": _list_unregistered_releases(environment),
     }
     return _render_form(request, "deployments/new_deployment.html", form, **context)
 

@@ -41,8 +41,8 @@ def change_list(request: Request) -> HttpResponse:
     context = {
         "changes": page.with_rows([*report.build_changes(request.organisation, page.rows)]),
         "form": PeriodForm(dates),
-        "days": dates,
-        "file_url": f"{query_string}&format=csv",
+        "period": dates,
+        "csv_url": f"{query_string}&format=csv",
     }
     return render(request, "figures/changes.html", context)
 

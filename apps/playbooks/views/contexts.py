@@ -53,12 +53,11 @@ def build_detail_context(playbook: Playbook, revision: Revision | None, person: 
     """Return the context of a playbook's page: its steps, approvals, triggers and revisions."""
     return {
         "playbook": playbook,
-        "shown": revision,
         "draft": library.find_latest_draft(playbook),
         "revisions": playbook.revisions.select_related("created_by", "published_by").defer("content"),
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
-        "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
+        "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
         **(_build_definition_context(playbook, revision) if revision else {}),
     }
 
@@ -74,18 +73,18 @@ def build_revision_context(
         diff = diff_playbooks(*definitions, old_text=previous.content, new_text=revision.content)
     return {
         "playbook": playbook,
-        "shown": revision,
-        "before": previous,
-        "changed": _build_diff_context(diff),
+        "revision": revision,
+        "previous_revision": previous,
+        "diff": _build_diff_context(diff),
         "form": form,
-        "refusal": error,
-        "reasons": [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons],
+        "publish_error": error,
+        "justifications": [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons],
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
         "is_live": playbook.published_id == revision.pk,
         "needs_review": revision.state != "published" and needs_review(revision.content, playbook, by=person),
-        "question": get_open_requests(revision).select_related("requester").first(),
-        "sent_back": find_rejecting_vote(revision) if revision.state == "draft" else None,
+        "approval_request": get_open_requests(revision).select_related("requester").first(),
+        "rejecting_vote": find_rejecting_vote(revision) if revision.state == "draft" else None,
         **_build_definition_context(playbook, revision),
     }
 
@@ -99,13 +98,13 @@ def build_editor_context(
     form.fields["content"].widget.attrs |= LIVE_PREVIEW_ATTRS | {"hx-post": preview_url}
     return {
         "playbook": playbook,
-        "parts": SECTIONS,
-        "here": "text",
+        "sections": SECTIONS,
+        "active_tab": "text",
         "form": form,
         "draft": library.find_latest_draft(playbook) if playbook and number else None,
-        "refusal": error,
-        "keep_url": preview_url,
-        "refused_difference": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
+        "save_error": error,
+        "autosave_url": preview_url,
+        "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
         "action": reverse("playbooks:draft", args=[playbook.slug]) if playbook else reverse("playbooks:create"),
         **build_preview_context(playbook, content, person),
     }
@@ -128,8 +127,8 @@ def build_step_context(
     return {
         "form": form,
         "position": position,
-        "arranged": compute_steps_digest(content),
-        "offered": list_step_choices(playbook.organisation_id),
+        "steps_digest": compute_steps_digest(content),
+        "step_choices": list_step_choices(playbook.organisation_id),
         **_build_editor_layout_context(playbook, unsaved_content or content, "steps", person, error, autosave),
     }
 
@@ -146,7 +145,7 @@ def build_section_context(
     """Return the context of a section editor: the form and the preview."""
     content, _ = drafts.get_editor_content(playbook)
     return {
-        "part": section,
+        "section": section,
         "form": form,
         **_build_editor_layout_context(playbook, unsaved_content or content, section.slug, person, error, autosave),
     }
@@ -164,13 +163,13 @@ def _build_editor_layout_context(
 ) -> dict[str, Any]:
     """Return the context that all editor pages share."""
     return {
-        "parts": SECTIONS,
-        "here": active_tab,
-        "refusal": error,
-        "refused_difference": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
-        "kept": autosave,
+        "sections": SECTIONS,
+        "active_tab": active_tab,
+        "save_error": error,
+        "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
+        "autosave": autosave,
         "draft": library.find_latest_draft(playbook),
-        "only_save": True,
+        "save_only": True,
         **build_preview_context(playbook, content, person),
     }
 
@@ -189,7 +188,7 @@ def build_preview_context(playbook: Playbook | None, content: str, person: Perso
         )
         if preview.definition
         else [],
-        "changed": _build_diff_context(preview.difference),
+        "diff": _build_diff_context(preview.difference),
         "next_number": _get_next_revision_number(playbook),
         "may_publish": permissions.may_publish(person) if playbook else None,
         "needs_review": bool(playbook and preview.definition and needs_review(content, playbook, by=person)),
@@ -222,7 +221,7 @@ def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[st
     return {
         "definition": definition,
         "steps": steps,
-        "usual_seconds": sum(step["usual"] or 0 for step in steps),
+        "typical_seconds": sum(step["usual"] or 0 for step in steps),
         "rules": presenters.build_approval_rows(definition, role_labels),
         "triggers": [presenters.describe_trigger(trigger) for trigger in definition.triggers],
     }

@@ -92,10 +92,10 @@ def _build_document_context(document: Document, requested_filter: str, person: A
         "document": document,
         "drafts": document_import.list_drafts(document),
         "rows": [row for row in rows if outcome_filter in ("", row.outcome)],
-        "steps": sum(row.is_step for row in rows),
-        "shown": outcome_filter,
+        "step_count": sum(row.is_step for row in rows),
+        "outcome_filter": outcome_filter,
         "counts": counts,
-        "total": sum(counts.values()),
+        "line_count": sum(counts.values()),
         "may_edit": may_edit,
         "correctable": document_import.is_correctable(document),
     }
@@ -108,7 +108,7 @@ def print_view(request: Request, slug: str, number: int) -> HttpResponse:
     context = {
         "revision": revision,
         "playbook": revision.playbook,
-        "parts": parse_printed_playbook(render_markdown(revision)),
+        "elements": parse_printed_playbook(render_markdown(revision)),
     }
     return render(request, "playbooks/paper.html", context)
 

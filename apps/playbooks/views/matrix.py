@@ -29,7 +29,7 @@ def decision_matrix(request: Request) -> HttpResponse:
     ]
     context: dict[str, Any] = {
         "groups": [group for group in groups if group[1]],
-        "clashing": bool(conflicts),
+        "has_conflicts": bool(conflicts),
     }
-    context |= {"lines": lines, "may_edit": permissions.may_edit(request.person)}
+    context |= {"entries": lines, "may_edit": permissions.may_edit(request.person)}
     return render(request, "playbooks/matrix.html", context)

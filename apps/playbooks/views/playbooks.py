@@ -91,7 +91,7 @@ def preview_draft(request: Request, slug: str = "") -> HttpResponse:
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug) if slug else None
     autosave = unsaved.store(playbook, "text", request.POST, by=request.person)
     context = contexts.build_preview_context(playbook, request.POST.get("content", ""), request.person)
-    return render(request, "playbooks/_preview.html", {**context, "kept": autosave})
+    return render(request, "playbooks/_preview.html", {**context, "autosave": autosave})
 
 
 @require_POST
@@ -183,7 +183,7 @@ def _render_editor(
     autosave: Unsaved | None = None,
 ) -> HttpResponse:
     context: dict[str, Any] = contexts.build_editor_context(playbook, form, content, request.person, error)
-    return render(request, "playbooks/draft.html", {**context, "kept": autosave}, status=status)
+    return render(request, "playbooks/draft.html", {**context, "autosave": autosave}, status=status)
 
 
 def redirect_after_save(request: Request, revision: Revision) -> HttpResponse:

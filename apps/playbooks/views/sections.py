@@ -84,8 +84,8 @@ def _render_preview(
     """Render the live preview for the current form input."""
     context = {
         **contexts.build_preview_context(playbook, _apply_form_input(playbook, section, form), request.person),
-        "kept": autosave,
-        "only_save": True,
+        "autosave": autosave,
+        "save_only": True,
     }
     return render(request, "playbooks/_preview.html", context)
 

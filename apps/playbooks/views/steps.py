@@ -179,8 +179,8 @@ def _render_preview(
     unsaved_content = _apply_form_input(form, content, position)
     context = {
         **contexts.build_preview_context(playbook, unsaved_content, request.person),
-        "kept": autosave,
-        "only_save": True,
+        "autosave": autosave,
+        "save_only": True,
     }
     return render(request, "playbooks/_preview.html", context)
 
@@ -206,8 +206,8 @@ def _render_step(
         playbook, form, content, position, request.person, version_fields, unsaved_content=unsaved_content, **kwargs
     )
     removed = request.session.get("removed_step") or {}
-    context["removed"] = removed if removed.get("playbook") == playbook.slug else None
-    context["pressed"] = request.GET.get("pressed", "")
+    context["removed_step"] = removed if removed.get("playbook") == playbook.slug else None
+    context["move_direction"] = request.GET.get("pressed", "")
     return render(request, "playbooks/step.html", context, status=status)
 
 

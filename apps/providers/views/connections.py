@@ -52,7 +52,7 @@ def choose_provider(request: Request) -> HttpResponse:
     """Let an administrator choose a provider to connect. `?q=` filters by keywords."""
     permissions.may_connect(request.person).raise_if_denied()
     query = request.GET.get("q", "").strip()[:100]
-    return render(request, "providers/choose.html", {"shelves": group_providers(query), "wanted": query})
+    return render(request, "providers/choose.html", {"categories": group_providers(query), "query": query})
 
 
 @require_http_methods(["GET", "POST"])
@@ -139,17 +139,17 @@ def build_detail_context(
     return {
         "connection": connection,
         "provider": get_provider(connection),
-        "entered": _list_labelled_settings(connection),
+        "labelled_settings": _list_labelled_settings(connection),
         "uses": search_queryset(
             request, uses, search_fields=USAGE_SEARCH_FIELDS, singular="environment", plural="environments"
         ),
         "remarks": collect_remarks(connection.organisation_id).get(connection.pk, []),
         "hook_url": webhooks.get_webhook_url(connection),
         "form": form,
-        "questions": build_check_forms(get_provider(connection), submitted_form),
+        "check_forms": build_check_forms(get_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
         "may_check": permissions.may_check(request.person, connection),
-        "may_ask": permissions.may_ask(request.person, connection),
+        "may_run_checks": permissions.may_ask(request.person, connection),
     }
 
 
