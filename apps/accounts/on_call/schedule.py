@@ -83,7 +83,7 @@ def list_upcoming_shifts(rotation: Any, now: datetime) -> list[tuple[Shift, Pers
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
     """Return the person scheduled for a shift, skipping inactive members, or None."""
-    people = [turn.person for turn in rotation.date_order]
+    people = [turn.person for turn in rotation.order]
     candidates = [people[(shift.number + offset) % len(people)] for offset in range(len(people))]
     return next((person for person in candidates if person.active), None)
 
