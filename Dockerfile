@@ -1,6 +1,6 @@
-# One image for web, worker and preparation; the compose file says which command each runs.
+# One image for the web, worker and prepare services; docker-compose.yml sets the command for each.
 #
-# Whoever builds it for others adds what only they know:
+# To publish the image, add your registry and the Git revision:
 #   docker build --tag REGISTRY/rollback-portal:0.2.0 --label org.opencontainers.image.revision=$(git rev-parse HEAD) .
 ARG PYTHON=python:3.11-slim
 
@@ -9,7 +9,7 @@ COPY requirements.lock /tmp/requirements.lock
 RUN python -m venv --without-pip /opt/venv \
     && python -m pip --python /opt/venv install --no-cache-dir --require-hashes --no-deps -r /tmp/requirements.lock
 
-# Backup and restore need the client of Postgres 18, and Debian's is older. It comes from the builds that the lock names.
+# Backup and restore need the Postgres 18 client, and Debian's is older. Install the build pinned in programs.lock.
 FROM packages AS client
 WORKDIR /srv/portal
 COPY . .
@@ -20,7 +20,7 @@ RUN /opt/venv/bin/python -m rollback_portal.instance.conda_forge programs.lock /
     && ldd bin/pg_dump bin/pg_restore bin/psql | grep --only-matching '/tmp/programs/[^ ]*' | sort --unique \
        | xargs cp --target-directory=/opt/postgres/lib
 
-# What fetches embedded servers is for machines without containers; here Postgres and Valkey are services of their own.
+# py-rattler only downloads the embedded servers. With containers, Postgres and Valkey run as separate services.
 FROM packages AS build
 RUN python -m pip --python /opt/venv uninstall --yes py-rattler
 

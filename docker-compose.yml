@@ -1,18 +1,18 @@
-# Rollback Portal for a team: web and worker from one image, Postgres 18 and Valkey 9 beside them.
+# Rollback Portal for a team: web and worker services from one image, plus Postgres 18 and Valkey 9.
 #
-#   bin/secrets                  makes the secrets in .env, once; keep a copy of the file elsewhere
+#   bin/secrets                  generates the secrets in .env, once; back up this file
 #   docker compose up --build    prepares the database, then starts everything on http://localhost:8000
 #   docker compose run --rm prepare python manage.py setup-link    prints the link for the first administrator
 #
-# It listens on this machine only (PORTAL_BIND, PORTAL_PORT). For everybody else, with a certificate that Caddy gets by
-# itself, write four lines into .env:
+# By default it listens on localhost only (PORTAL_BIND, PORTAL_PORT). To expose it with an automatic TLS certificate
+# from Caddy, add four lines to .env:
 #
 #   BASE_URL=https://portal.example.com
 #   ALLOWED_HOSTS=portal.example.com
 #   BEHIND_PROXY=1
 #   COMPOSE_PROFILES=tls
 #
-# With a proxy of your own leave out the last one. It must not buffer, because pages are streamed to (nginx:
+# If you use your own reverse proxy, omit the last line. Disable response buffering, as pages use streaming (nginx:
 # proxy_buffering off and proxy_read_timeout 1h).
 
 name: rollback-portal
@@ -95,7 +95,7 @@ services:
     stop_signal: SIGINT
     stop_grace_period: 60s
     healthcheck:
-      # By TCP: while the image still makes the cluster, its server answers on the socket only.
+      # Use TCP: while the image initialises the cluster, its temporary server listens only on the Unix socket.
       test: ["CMD", "pg_isready", "--host=localhost", "--username=portal", "--dbname=portal"]
       interval: 5s
       timeout: 3s
@@ -120,7 +120,7 @@ services:
     command: ["python", "manage.py", "prepare"]
     environment:
       <<: *environment
-      # Only the preparation may change tables.
+      # Only the prepare service may change the schema.
       DATABASE_OWNER_URL: "postgresql://portal_owner:${DATABASE_OWNER_PASSWORD:?run bin/secrets first}@postgres:5432/portal"
     depends_on:
       postgres: {condition: service_healthy}
@@ -132,13 +132,13 @@ services:
     depends_on:
       prepare: {condition: service_completed_successfully}
       valkey: {condition: service_started}
-    stop_grace_period: 60s # at most: it ends within 3 s after UVICORN_TIMEOUT_LAME_DUCK
+    stop_grace_period: 60s # upper bound: it exits within 3 s after UVICORN_TIMEOUT_LAME_DUCK
     healthcheck:
       test:
         - CMD
         - python
         - -c
-        # The header keeps an installation with https from redirecting its own health check.
+        # The header prevents the HTTPS redirect from applying to the health check.
         - |
           from urllib.request import Request, urlopen
           urlopen(Request("http://localhost:8000/readyz", headers={"X-Forwarded-Proto": "https"}), timeout=4)
@@ -168,7 +168,7 @@ services:
       valkey: {condition: service_started}
     stop_grace_period: 330s
     healthcheck:
-      # Whether this worker has beaten in the last minute: it touches the file when Postgres has taken its beat.
+      # Check for a heartbeat in the last minute. The worker touches the file after writing each one to Postgres.
       test: ["CMD-SHELL", "find /tmp/worker-beat -mmin -1 | grep -q ."]
       interval: 30s
       timeout: 5s
@@ -188,7 +188,7 @@ services:
 
 configs:
   roles:
-    # The application's role owns nothing; the owner's is only used for migrations.
+    # The application role owns no objects; the owner role is used only for migrations.
     content: |
       \set owner_password `echo "$$DATABASE_OWNER_PASSWORD"`
       \set password `echo "$$DATABASE_PASSWORD"`
@@ -199,7 +199,7 @@ configs:
       GRANT CONNECT ON DATABASE portal TO portal;
 
 volumes:
-  data: # anchors of the record with their key, and mail that was not sent by a mail service, as files
+  data: # audit log anchors and their signing key, and emails written to files instead of an email service
   postgres:
   valkey:
   certificates:

@@ -1,8 +1,8 @@
-# Rules for Prometheus that tell when the portal itself needs somebody. Scrape it like this:
+# Prometheus alerting rules for the portal itself. Example scrape configuration:
 #
 #   scrape_configs:
 #     - job_name: rollback-portal
-#       authorization: {credentials_file: /etc/prometheus/portal-token}    # what METRICS_TOKEN says
+#       authorization: {credentials_file: /etc/prometheus/portal-token}    # contains METRICS_TOKEN
 #       static_configs: [{targets: ["portal.example:443"]}]
 #       scheme: https
 groups:
@@ -68,12 +68,12 @@ groups:
           summary: Less than a gigabyte is left for the portal's data. With a full disk nobody can approve anything.
           action: Make room in the data directory.
       - alert: BackupIsOld
-        expr: min by (job) (portal_backup_age_seconds) > 2 * 86400    # each machine knows of its own
+        expr: min by (job) (portal_backup_age_seconds) > 2 * 86400    # each machine reports only its own backups
         labels: {severity: warning}
         annotations:
           summary: The newest backup of the portal is two days old.
           action: Look at the job that runs `backup`.
-      - alert: NoBackupIsKnown    # leave it out where Postgres and the keys are backed up in another way
+      - alert: NoBackupIsKnown    # remove this rule if Postgres and the keys are backed up by other means
         expr: max by (job) (portal_database_up) == 1 unless min by (job) (portal_backup_age_seconds)
         for: 2d
         labels: {severity: warning}

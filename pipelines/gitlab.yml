@@ -1,4 +1,4 @@
-# Two jobs to extend: .portal-gate fails unless a version may go out, .portal-register tells what went out.
+# Two job templates: .portal-gate fails unless a version may be deployed; .portal-register records the deployment.
 # Set PORTAL_URL and PORTAL_TOKEN (masked) under Settings, CI/CD, Variables.
 #
 # Other variables. Their defaults are in the script, because job-level variables would override your global ones.
@@ -6,7 +6,7 @@
 #   PORTAL_VERSION      the name of the release, not a branch name; default: the tag if there is one, else the commit SHA
 #   PORTAL_SERVICE      the slug, if the portal has more than one service
 #   PORTAL_ENVIRONMENT  the name, if the service has more than one production environment
-#   PORTAL_REFERENCE    the host's own id of the deployment; required by .portal-register
+#   PORTAL_REFERENCE    the hosting provider's deployment ID; required by .portal-register
 .portal:
   image: python:3.13-alpine
   before_script:

@@ -1,5 +1,5 @@
-# Anchors of the record with their key, and results that could not be written while Postgres was away. Every pod reads
-# and writes them, so several nodes mount it; in a cluster with one node, ReadWriteOnce does.
+# Audit log anchors and their signing key, and results spooled during a Postgres outage. Every pod reads and writes
+# this volume, so several nodes mount it. On a single-node cluster, ReadWriteOnce is sufficient.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: rollback-portal}
@@ -7,7 +7,7 @@ spec:
   accessModes: [ReadWriteMany]
   resources: {requests: {storage: 1Gi}}
 ---
-# It has no rights. The provider Kubernetes uses it for the cluster that the portal runs in, once you bind it to a Role.
+# No permissions by default. Bind it to a Role to let the Kubernetes provider manage the cluster the portal runs in.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: rollback-portal}

@@ -1,5 +1,5 @@
-# What every pod has. Each prepares the database before it starts, one after the other: that is quick when there is
-# nothing to do, and the previous version goes on meanwhile.
+# Shared pod settings. Each pod prepares the database before it starts, one pod at a time. This is fast when there is
+# nothing to migrate, and the previous version keeps running meanwhile.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: every}
@@ -24,7 +24,7 @@ spec:
             - configMapRef: {name: rollback-portal}
             - secretRef: {name: rollback-portal}
           env:
-            - name: DATABASE_OWNER_URL  # only the preparation may change tables
+            - name: DATABASE_OWNER_URL  # only the prepare step may change the schema
               valueFrom: {secretKeyRef: {name: rollback-portal-owner, key: DATABASE_OWNER_URL}}
           securityContext: &unprivileged
             allowPrivilegeEscalation: false

@@ -16,11 +16,11 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            # Pages are there without a worker too: that is when people need them.
+            # Readiness does not depend on a worker: users need the pages most when workers are down.
             httpGet: {path: "/readyz?for=pages", port: http, httpHeaders: [{name: Host, value: localhost}]}
             timeoutSeconds: 5
           lifecycle:
-            preStop: {exec: {command: [sleep, "5"]}}  # until nobody sends it requests any more
+            preStop: {exec: {command: [sleep, "5"]}}  # wait until traffic is no longer routed to this pod
 ---
 apiVersion: v1
 kind: Service

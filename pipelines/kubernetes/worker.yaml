@@ -7,7 +7,7 @@ spec:
   template:
     metadata: {labels: {app: rollback-portal-worker}}
     spec:
-      terminationGracePeriodSeconds: 330  # to end the step that is under way
+      terminationGracePeriodSeconds: 330  # time to finish the current step
       containers:
         - name: portal
           command:
@@ -25,13 +25,13 @@ spec:
             - {name: WORKER_BEAT_FILE, value: /tmp/worker-beat}
           resources: {requests: {cpu: 100m, memory: 300Mi}}
           readinessProbe: &beats
-            # It touches the file when Postgres has taken its beat.
+            # The worker touches the file after writing each heartbeat to Postgres.
             exec: {command: [sh, -c, "find /tmp/worker-beat -mmin -1 | grep -q ."]}
             periodSeconds: 10
           livenessProbe:
             <<: *beats
             periodSeconds: 60
-            failureThreshold: 10  # Postgres may be away for a while: starting again does not bring it back
+            failureThreshold: 10  # tolerate a Postgres outage: restarting the worker would not fix it
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

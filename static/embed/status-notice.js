@@ -1,51 +1,51 @@
-// "We are working on it" at the top of your own application, while something is wrong and only then.
+// Shows a "We are working on it" banner at the top of your application, only during an incident.
 //
 //   <script async src="https://portal.example.com/static/embed/status-notice.js" data-status="your-organisation"></script>
 //
-// data-part="Checkout"     only what concerns this part of the status page
-// data-into="#notices"     put it into this element instead of at the top of the page
+// data-part="Checkout"     show only incidents that affect this status page component
+// data-into="#notices"     render into this element instead of at the top of the page
 //
-// It never holds up the page, and where the portal does not answer it shows nothing and says nothing.
+// The script never blocks the page, and fails silently if the portal is unreachable.
 {
   const script = document.currentScript, { status, part, into } = script.dataset;
-  const address = new URL(`/status/${encodeURIComponent(status)}/notice.json`, script.src);
-  const EVERY = 60_000, PATIENCE = 4_000; // milliseconds
-  const LOOK = `
+  const noticeUrl = new URL(`/status/${encodeURIComponent(status)}/notice.json`, script.src);
+  const POLL_INTERVAL_MS = 60_000, TIMEOUT_MS = 4_000;
+  const STYLES = `
     :host { display: block; }
     p { margin: 0; padding: 10px 16px; font: 14px/20px system-ui, sans-serif; color: #8a4b00; background: #fff1d6; border-bottom: 1px solid #e0a03c; }
     a { color: inherit; font-weight: 600; }`;
   const notice = document.createElement("status-notice");
 
-  const show = ({ incidents, url }) => {
-    const [first] = incidents.filter((one) => !part || one.part === part);
-    if (!first) return notice.remove();
-    const words = document.createElement("p"), link = document.createElement("a");
-    words.setAttribute("role", "status");
-    link.href = first.url ?? url;
+  const render = ({ incidents, url }) => {
+    const [incident] = incidents.filter((candidate) => !part || candidate.part === part);
+    if (!incident) return notice.remove();
+    const message = document.createElement("p"), link = document.createElement("a");
+    message.setAttribute("role", "status");
+    link.href = incident.url ?? url;
     link.textContent = "What we know";
-    words.append(`We are working on it: ${first.title}. `, link);
-    (notice.shadowRoot ?? dress()).replaceChildren(words);
+    message.append(`We are working on it: ${incident.title}. `, link);
+    (notice.shadowRoot ?? createShadowRoot()).replaceChildren(message);
     if (!notice.isConnected) (document.querySelector(into || "body") ?? document.body).prepend(notice);
   };
 
-  const dress = () => {
+  const createShadowRoot = () => {
     const root = notice.attachShadow({ mode: "open" }), sheet = new CSSStyleSheet();
-    sheet.replaceSync(LOOK);
-    root.adoptedStyleSheets = [sheet]; // needs no style-src of yours, and none of your styles reaches in
+    sheet.replaceSync(STYLES);
+    root.adoptedStyleSheets = [sheet]; // needs no CSP style-src entry; the shadow DOM isolates it from the page's styles
     return root;
   };
 
-  const ask = async () => {
+  const poll = async () => {
     if (document.hidden) return;
     try {
-      const answer = await fetch(address, { credentials: "omit", signal: AbortSignal.timeout(PATIENCE) });
-      if (answer.ok) show(await answer.json());
+      const response = await fetch(noticeUrl, { credentials: "omit", signal: AbortSignal.timeout(TIMEOUT_MS) });
+      if (response.ok) render(await response.json());
     } catch {
-      // The portal is away: whatever is shown stays, and it is asked again in a minute.
+      // The portal is unreachable: keep the current banner and retry at the next poll.
     }
   };
 
-  const begin = () => (ask(), setInterval(ask, EVERY));
-  if (document.body) begin();
-  else addEventListener("DOMContentLoaded", begin);
+  const startPolling = () => (poll(), setInterval(poll, POLL_INTERVAL_MS));
+  if (document.body) startPolling();
+  else addEventListener("DOMContentLoaded", startPolling);
 }

@@ -1,26 +1,26 @@
-// [data-announce] inside a live fragment: what a screen reader hears, at most one sentence in five seconds, the newest one.
-// [data-say]: what the form that led to this page has done; heard once, when the page has opened.
+// [data-announce] inside a live fragment: screen reader announcements, throttled to one every five seconds; the latest wins.
+// [data-say]: the result of the form submission that led to this page, announced once on load.
 {
-  const region = document.querySelector("[data-live-said]");
-  let heard = document.querySelector("[data-announce]")?.textContent.trim();
-  let last = 0, timer;
+  const liveRegion = document.querySelector("[data-live-said]");
+  let lastMessage = document.querySelector("[data-announce]")?.textContent.trim();
+  let lastAnnouncedAt = 0, timer;
 
-  function say() {
-    const sentence = document.querySelector("[data-announce]")?.textContent.trim();
-    if (!region || !sentence || sentence === heard) return;
+  function announce() {
+    const message = document.querySelector("[data-announce]")?.textContent.trim();
+    if (!liveRegion || !message || message === lastMessage) return;
     clearTimeout(timer);
-    const wait = last + 5000 - Date.now();
-    if (wait > 0) {
-      timer = setTimeout(say, wait);
+    const delay = lastAnnouncedAt + 5000 - Date.now();
+    if (delay > 0) {
+      timer = setTimeout(announce, delay);
       return;
     }
-    [heard, last] = [sentence, Date.now()];
-    region.textContent = sentence;
+    [lastMessage, lastAnnouncedAt] = [message, Date.now()];
+    liveRegion.textContent = message;
   }
 
-  document.addEventListener("htmx:after:swap", say);
+  document.addEventListener("htmx:after:swap", announce);
   addEventListener("load", () => {
-    const done = document.querySelector("[data-say]");
-    if (region && done) region.textContent = done.textContent;
+    const formResult = document.querySelector("[data-say]");
+    if (liveRegion && formResult) liveRegion.textContent = formResult.textContent;
   });
 }

@@ -1,67 +1,67 @@
-// textarea.code: line numbers, with a mark beside each line that a finding names (links to `#line-7` anywhere on the page).
-// Such a link leads to the line; Enter keeps the indentation, and tabs, which YAML refuses, become spaces.
+// textarea.code: a line number gutter that marks each line with a lint finding (links to `#line-7` anywhere on the page).
+// Clicking such a link selects the line. Enter keeps the indentation, and tabs become spaces because YAML forbids them.
 {
-  const area = document.querySelector("textarea.code");
+  const textarea = document.querySelector("textarea.code");
 
-  if (area) {
-    const frame = Object.assign(document.createElement("div"), { className: "code-frame" });
-    const margin = Object.assign(document.createElement("ol"), { className: "code-margin" });
-    margin.setAttribute("aria-hidden", "true"); // the findings beside the text say the same in words
-    area.before(frame);
-    frame.append(margin, area);
+  if (textarea) {
+    const wrapper = Object.assign(document.createElement("div"), { className: "code-frame" });
+    const gutter = Object.assign(document.createElement("ol"), { className: "code-margin" });
+    gutter.setAttribute("aria-hidden", "true"); // the findings list has the same information as text
+    textarea.before(wrapper);
+    wrapper.append(gutter, textarea);
 
-    const draw = () => {
-      const found = new Map();
+    const renderGutter = () => {
+      const findingsByLine = new Map();
       for (const link of document.querySelectorAll('a[href*="#line-"]')) {
         const line = Number(link.hash.slice(6));
-        const item = link.closest("li");
-        const stops = Boolean(item?.querySelector("[data-tone=broken]"));
-        if (!found.has(line) || stops) found.set(line, { stops, text: item?.querySelector("b")?.textContent ?? "" });
+        const findingItem = link.closest("li");
+        const isError = Boolean(findingItem?.querySelector("[data-tone=broken]"));
+        if (!findingsByLine.has(line) || isError) findingsByLine.set(line, { isError, text: findingItem?.querySelector("b")?.textContent ?? "" });
       }
-      const rows = area.value.split("\n").map((_, at) => {
-        const row = Object.assign(document.createElement("li"), { textContent: at + 1 });
-        const finding = found.get(at + 1);
-        if (finding) Object.assign(row, { title: finding.text, className: finding.stops ? "stops" : "warns" });
+      const rows = textarea.value.split("\n").map((_, index) => {
+        const row = Object.assign(document.createElement("li"), { textContent: index + 1 });
+        const finding = findingsByLine.get(index + 1);
+        if (finding) Object.assign(row, { title: finding.text, className: finding.isError ? "stops" : "warns" });
         return row;
       });
-      margin.replaceChildren(...rows);
-      margin.scrollTop = area.scrollTop;
+      gutter.replaceChildren(...rows);
+      gutter.scrollTop = textarea.scrollTop;
     };
-    const go = (line) => {
-      const lines = area.value.split("\n");
+    const selectLine = (line) => {
+      const lines = textarea.value.split("\n");
       if (!(line >= 1 && line <= lines.length)) return;
       const start = lines.slice(0, line - 1).join("\n").length + (line > 1);
-      area.focus({ preventScroll: true });
-      area.setSelectionRange(start, start + lines[line - 1].length);
-      area.scrollTop = Math.max(0, (line - 6) * parseFloat(getComputedStyle(area).lineHeight));
-      frame.scrollIntoView({ block: "nearest" });
+      textarea.focus({ preventScroll: true });
+      textarea.setSelectionRange(start, start + lines[line - 1].length);
+      textarea.scrollTop = Math.max(0, (line - 6) * parseFloat(getComputedStyle(textarea).lineHeight));
+      wrapper.scrollIntoView({ block: "nearest" });
     };
-    const jump = () => location.hash.startsWith("#line-") && go(Number(location.hash.slice(6)));
+    const selectLineFromHash = () => location.hash.startsWith("#line-") && selectLine(Number(location.hash.slice(6)));
 
-    area.addEventListener("scroll", () => (margin.scrollTop = area.scrollTop));
-    area.addEventListener("input", () => {
-      if (area.value.includes("\t")) {
-        const at = area.selectionStart + (area.value.slice(0, area.selectionStart).match(/\t/g) ?? []).length;
-        area.value = area.value.replaceAll("\t", "  ");
-        area.setSelectionRange(at, at);
+    textarea.addEventListener("scroll", () => (gutter.scrollTop = textarea.scrollTop));
+    textarea.addEventListener("input", () => {
+      if (textarea.value.includes("\t")) {
+        const caret = textarea.selectionStart + (textarea.value.slice(0, textarea.selectionStart).match(/\t/g) ?? []).length;
+        textarea.value = textarea.value.replaceAll("\t", "  ");
+        textarea.setSelectionRange(caret, caret);
       }
-      draw();
+      renderGutter();
     });
-    area.addEventListener("keydown", (event) => {
+    textarea.addEventListener("keydown", (event) => {
       if (event.key !== "Enter" || event.isComposing || event.ctrlKey || event.metaKey) return;
-      const indent = area.value.slice(0, area.selectionStart).split("\n").pop().match(/^ */)[0];
+      const indent = textarea.value.slice(0, textarea.selectionStart).split("\n").pop().match(/^ */)[0];
       if (!indent) return;
       event.preventDefault();
-      area.setRangeText(`\n${indent}`, area.selectionStart, area.selectionEnd, "end");
-      area.dispatchEvent(new InputEvent("input", { bubbles: true }));
+      textarea.setRangeText(`\n${indent}`, textarea.selectionStart, textarea.selectionEnd, "end");
+      textarea.dispatchEvent(new InputEvent("input", { bubbles: true }));
     });
-    document.addEventListener("htmx:after:swap", draw);
+    document.addEventListener("htmx:after:swap", renderGutter);
     document.addEventListener("click", (event) => {
       const link = event.target.closest?.('a[href*="#line-"]');
-      if (link && link.pathname === location.pathname) (event.preventDefault(), go(Number(link.hash.slice(6))));
+      if (link && link.pathname === location.pathname) (event.preventDefault(), selectLine(Number(link.hash.slice(6))));
     });
-    addEventListener("hashchange", jump);
-    draw();
-    jump();
+    addEventListener("hashchange", selectLineFromHash);
+    renderGutter();
+    selectLineFromHash();
   }
 }

@@ -1,4 +1,4 @@
-// Browsers that do not yet know `command` and `commandfor` on buttons learn the two words this portal uses.
+// Polyfill for the `command` and `commandfor` button attributes. Supports only "show-modal" and "close".
 if (!("commandForElement" in HTMLButtonElement.prototype)) {
   document.addEventListener("click", (event) => {
     const button = event.target.closest?.("button[commandfor]");

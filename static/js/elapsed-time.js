@@ -1,4 +1,4 @@
-// <elapsed-time since>: how long something has taken so far.
+// <elapsed-time since>: the time elapsed since a timestamp.
 customElements.define("elapsed-time", class extends portal.Ticking {
   static observedAttributes = ["since"];
 

@@ -1,19 +1,19 @@
-// <details class="fold-on-phone">: open on wide screens, folded on phones, and the reader's own choice after that.
+// <details class="fold-on-phone">: initially open on wide screens and collapsed on phones; the user's toggle is then preserved.
 {
-  const wide = matchMedia("(min-width: 760px)");
-  let placed = new WeakSet();
-  const fold = () => {
+  const wideScreen = matchMedia("(min-width: 760px)");
+  let initialisedCards = new WeakSet();
+  const applyDefaultState = () => {
     for (const card of document.querySelectorAll("details.fold-on-phone")) {
-      if (!placed.has(card)) card.open = wide.matches || card.dataset.open === "always";
-      placed.add(card);
+      if (!initialisedCards.has(card)) card.open = wideScreen.matches || card.dataset.open === "always";
+      initialisedCards.add(card);
     }
   };
-  wide.addEventListener("change", () => {
-    placed = new WeakSet();
-    fold();
+  wideScreen.addEventListener("change", () => {
+    initialisedCards = new WeakSet();
+    applyDefaultState();
   });
-  document.addEventListener("htmx:after:swap", fold);
-  fold();
-  document.getElementById(location.hash.slice(1))?.scrollIntoView(); // what stands above it has another height now
+  document.addEventListener("htmx:after:swap", applyDefaultState);
+  applyDefaultState();
+  document.getElementById(location.hash.slice(1))?.scrollIntoView(); // the content above the anchor has changed height
   document.documentElement.dataset.ready = "";
 }

@@ -1,52 +1,52 @@
-// <form data-keep data-keep-url="…">: what is typed is kept by the server while one types. What cannot be sent stays in this
-// browser; it is sent as soon as the server answers again, or offered when the page is opened the next time.
+// <form data-keep data-keep-url="…">: autosaves a draft to the server. Unsent changes stay in localStorage; they are sent
+// when the browser is back online, or offered for restoring on the next page load.
 {
   const form = document.querySelector("form[data-keep]");
-  const name = `typed:${location.pathname}`;
-  const fields = () => [...new FormData(form)].filter(([field, value]) => field !== "csrfmiddlewaretoken" && typeof value === "string");
-  // What says which draft the writer saw is not typed, and differs once it is saved.
-  const typed = (entries) => JSON.stringify(entries.filter(([field]) => !["seen", "number", "edits", "comment", "form_organisation"].includes(field)).map(([field, value]) => [field, value.replaceAll("\r\n", "\n").trim()]));
-  const token = () => form.querySelector("[name=csrfmiddlewaretoken]").value;
-  const store = (deed) => {
+  const storageKey = `typed:${location.pathname}`;
+  const getEntries = () => [...new FormData(form)].filter(([field, value]) => field !== "csrfmiddlewaretoken" && typeof value === "string");
+  // Ignore draft metadata when comparing: it is not content, and it changes on save.
+  const serializeContent = (entries) => JSON.stringify(entries.filter(([field]) => !["seen", "number", "edits", "comment", "form_organisation"].includes(field)).map(([field, value]) => [field, value.replaceAll("\r\n", "\n").trim()]));
+  const getCsrfToken = () => form.querySelector("[name=csrfmiddlewaretoken]").value;
+  const withStorage = (callback) => {
     try {
-      return deed(localStorage);
-    } catch { // private windows and full disks keep nothing; the guard of the form still asks before it is left
+      return callback(localStorage);
+    } catch { // storage can fail (private window, full disk); unsaved-guard.js still warns before leaving
       return null;
     }
   };
 
-  async function send(entries) {
-    const body = new URLSearchParams([...entries, ["csrfmiddlewaretoken", token()], ["deed", "keep"]]);
-    const answer = await fetch(form.dataset.keepUrl, { method: "POST", body, headers: { "X-CSRFToken": token() } });
-    if (answer.ok && !answer.redirected) store((local) => local.removeItem(name));
-    return answer.ok && !answer.redirected;
+  async function saveDraft(entries) {
+    const body = new URLSearchParams([...entries, ["csrfmiddlewaretoken", getCsrfToken()], ["deed", "keep"]]);
+    const response = await fetch(form.dataset.keepUrl, { method: "POST", body, headers: { "X-CSRFToken": getCsrfToken() } });
+    if (response.ok && !response.redirected) withStorage((storage) => storage.removeItem(storageKey));
+    return response.ok && !response.redirected;
   }
 
-  function offer(left) {
+  function offerRestore(localDraft) {
     const banner = Object.assign(document.createElement("div"), { className: "banner" });
     banner.dataset.tone = "person";
-    const words = document.createElement("p");
-    words.textContent = `This browser kept what could not be sent on ${new Date(left.at).toLocaleString()}. `;
-    const back = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Put it back" });
-    const away = Object.assign(document.createElement("button"), { type: "button", className: "button text", textContent: "Throw it away" });
-    back.addEventListener("click", async () => (await send(left.entries)) && location.reload());
-    away.addEventListener("click", () => (store((local) => local.removeItem(name)), banner.remove()));
-    banner.append(words, back, away);
+    const message = document.createElement("p");
+    message.textContent = `This browser kept what could not be sent on ${new Date(localDraft.at).toLocaleString()}. `;
+    const restoreButton = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Put it back" });
+    const discardButton = Object.assign(document.createElement("button"), { type: "button", className: "button text", textContent: "Throw it away" });
+    restoreButton.addEventListener("click", async () => (await saveDraft(localDraft.entries)) && location.reload());
+    discardButton.addEventListener("click", () => (withStorage((storage) => storage.removeItem(storageKey)), banner.remove()));
+    banner.append(message, restoreButton, discardButton);
     form.before(banner);
   }
 
   if (form) {
-    const left = JSON.parse(store((local) => local.getItem(name)) ?? "null");
-    if (left && typed(left.entries) === typed(fields())) store((local) => local.removeItem(name)); // the server has it
-    else if (left) offer(left);
-    // Written with every key stroke, taken away when the server has it: whatever happens between, one of them has the text.
-    form.addEventListener("input", () => store((local) => local.setItem(name, JSON.stringify({ at: Date.now(), entries: fields() }))));
+    const localDraft = JSON.parse(withStorage((storage) => storage.getItem(storageKey)) ?? "null");
+    if (localDraft && serializeContent(localDraft.entries) === serializeContent(getEntries())) withStorage((storage) => storage.removeItem(storageKey)); // already saved
+    else if (localDraft) offerRestore(localDraft);
+    // Stored on every keystroke and removed once saved, so either the browser or the server always has the text.
+    form.addEventListener("input", () => withStorage((storage) => storage.setItem(storageKey, JSON.stringify({ at: Date.now(), entries: getEntries() }))));
     document.addEventListener("htmx:after:request", (event) => {
-      if (form.contains(event.target) && event.detail.ctx.response?.status < 400) store((local) => local.removeItem(name));
+      if (form.contains(event.target) && event.detail.ctx.response?.status < 400) withStorage((storage) => storage.removeItem(storageKey));
     });
     addEventListener("online", () => {
-      const waiting = JSON.parse(store((local) => local.getItem(name)) ?? "null");
-      if (waiting) send(waiting.entries).catch(() => {}); // it stays in this browser, and the next attempt is made then
+      const pendingDraft = JSON.parse(withStorage((storage) => storage.getItem(storageKey)) ?? "null");
+      if (pendingDraft) saveDraft(pendingDraft.entries).catch(() => {}); // the draft stays in localStorage for the next retry
     });
   }
 }

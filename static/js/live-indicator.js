@@ -1,22 +1,22 @@
-// Say in words whether the page is live, and hold the buttons of [data-needs-live] while it is not.
+// Shows the connection state, and disables the buttons in [data-needs-live] while the page is stale.
 {
-  const lamp = document.querySelector("[data-live]");
-  const said = document.querySelector("[data-live-said]");
+  const indicator = document.querySelector("[data-live]");
+  const liveRegion = document.querySelector("[data-live-said]");
   const banner = document.querySelector("[data-stale-banner]");
-  let shown = "", focused = null;
+  let currentState = "", lastFocused = null;
 
-  const since = (heardAt) => portal.wording(new Date(heardAt), "seconds");
-  const words = {
-    live: (heardAt) => ["Live", ` ${portal.age((Date.now() - heardAt) / 1000)} ago`],
-    reconnecting: (heardAt, never) => (never ? ["Connecting", ""] : ["Reconnecting", `, last heard ${portal.age((Date.now() - heardAt) / 1000)} ago`]),
-    stale: (heardAt) => [`Stale since ${since(heardAt)}`, ", not live"],
+  const formatTime = (lastMessageAt) => portal.wording(new Date(lastMessageAt), "seconds");
+  const labelsByState = {
+    live: (lastMessageAt) => ["Live", ` ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`],
+    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last heard ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`]),
+    stale: (lastMessageAt) => [`Stale since ${formatTime(lastMessageAt)}`, ", not live"],
   };
 
-  function hold(on) {
-    if (on) {
+  function setButtonsDisabled(disabled) {
+    if (disabled) {
       for (const button of document.querySelectorAll(":is([data-needs-live] :is(button, input[type=submit]), button[data-needs-live]):not(:disabled)")) {
         if (button.getAttribute("command") === "close" || button.closest("[data-works-stale]")) continue;
-        if (button === document.activeElement) focused = button;
+        if (button === document.activeElement) lastFocused = button;
         button.disabled = true;
         button.dataset.held = "";
       }
@@ -26,31 +26,31 @@
       button.disabled = false;
       delete button.dataset.held;
     }
-    if (focused && document.activeElement === document.body) focused.focus({ preventScroll: true });
-    focused = null;
+    if (lastFocused && document.activeElement === document.body) lastFocused.focus({ preventScroll: true });
+    lastFocused = null;
   }
 
-  document.addEventListener("portal:live", ({ detail: { state, heardAt, never } }) => {
+  document.addEventListener("portal:live", ({ detail: { state, heardAt: lastMessageAt, never: neverConnected } }) => {
     document.documentElement.dataset.pageLive = state;
-    if (lamp) {
-      const [fact, more] = words[state](heardAt, never);
-      lamp.hidden = false;
-      lamp.dataset.live = state;
-      const bold = lamp.querySelector("b"), rest = lamp.querySelector(".live-more");
-      if (bold.textContent !== fact) bold.textContent = fact;
-      if (rest.textContent !== more) rest.textContent = more;
+    if (indicator) {
+      const [label, suffix] = labelsByState[state](lastMessageAt, neverConnected);
+      indicator.hidden = false;
+      indicator.dataset.live = state;
+      const labelElement = indicator.querySelector("b"), suffixElement = indicator.querySelector(".live-more");
+      if (labelElement.textContent !== label) labelElement.textContent = label;
+      if (suffixElement.textContent !== suffix) suffixElement.textContent = suffix;
     }
-    hold(state === "stale");
-    if (state === shown) return;
+    setButtonsDisabled(state === "stale");
+    if (state === currentState) return;
     if (banner) {
-      banner.querySelector("[data-stale-since]").textContent = `${since(heardAt)} ${portal.zoneName(new Date())}`;
+      banner.querySelector("[data-stale-since]").textContent = `${formatTime(lastMessageAt)} ${portal.zoneName(new Date())}`;
       banner.hidden = state !== "stale";
     }
-    if (said && shown === "stale" && state === "live") said.textContent = "Live again.";
-    shown = state;
+    if (liveRegion && currentState === "stale" && state === "live") liveRegion.textContent = "Live again.";
+    currentState = state;
   });
 
   document.addEventListener("submit", (event) => {
-    if (shown === "stale" && event.target.closest("[data-needs-live]")) event.preventDefault();
+    if (currentState === "stale" && event.target.closest("[data-needs-live]")) event.preventDefault();
   }, true);
 }

@@ -1,134 +1,135 @@
-// The live page: one stream per page, a watchdog that knows when it has gone silent, and plain GETs where streams fail.
+// Live updates: one server-sent event stream per page, a watchdog that detects a silent connection, and a polling fallback.
 //
 // Markup    <div data-stream="/rollbacks/1/stream/" data-cursor="812" data-poll="/rollbacks/1/progress/"></div>   (one per page, outside
 //           every fragment; data-poll is optional but without it there is no fallback)
-// Request   GET <data-stream>?after=<cursor>, Accept: text/event-stream; a reconnect adds Last-Event-ID. The server takes the larger.
-// Answer    200 text/event-stream, never a redirect. 401, 403, 404 and 410 end the stream for good; anything else is tried again.
-//           `id: <number>` + `data: <html>` without `event:` is a frame: nothing but
-//           <hx-partial hx-target="#progress" hx-swap="outerMorph"><div id="progress">…</div></hx-partial>, any number of them.
-//           After every (re)connect the first frame holds everything afresh; only then is the page live again. Later frames
-//           hold only the parts that have changed since.
-//           Rows may be appended (hx-swap="afterbegin" or "beforeend", target the list) if each row has an id: a repeated row is dropped.
-//           `event: hb` + `data: {}` without id every 4 s. `retry: <ms>` counts only inside a block that has data or event.
-// Poll      GET <data-poll> answers 200 text/html with the same partials. Used every 5 s after three failures, every 15 s in a
-//           hidden tab (htmx closes the stream there), and once when the tab comes back.
-// Tells     document hears "portal:live" with {state: live | reconnecting | stale, heardAt, never}; live-indicator.js shows it.
+// Request   GET <data-stream>?after=<cursor>, Accept: text/event-stream; a reconnect adds Last-Event-ID. The server uses the larger.
+// Response  200 text/event-stream, never a redirect. 401, 403, 404 and 410 are terminal; any other failure is retried.
+//           `id: <number>` + `data: <html>` without `event:` is a frame. It contains only partials, any number of them:
+//           <hx-partial hx-target="#progress" hx-swap="outerMorph"><div id="progress">…</div></hx-partial>
+//           The first frame after every (re)connect is a full snapshot; only then is the page live again. Later frames
+//           contain only the fragments that changed.
+//           Rows may be appended (hx-swap="afterbegin" or "beforeend", target the list) if each row has an id: duplicates are dropped.
+//           Heartbeat: `event: hb` + `data: {}` without id every 4 s. `retry: <ms>` applies only in a block that has data or event.
+// Poll      GET <data-poll> returns 200 text/html with the same partials. Used every 5 s after three failures, every 15 s in a
+//           hidden tab (htmx closes the stream there), and once when the tab becomes visible.
+// Events    Dispatches "portal:live" on document with {state: live | reconnecting | stale, heardAt, never}, for live-indicator.js.
 {
-  const SILENT = 6000, STALE = 9000, POLL = 5000, HIDDEN_POLL = 15000, HIDDEN_STALE = 75000, TRIES = 3; // milliseconds, tries
-  const ENDED = [401, 403, 404, 410];
+  const SILENCE_TIMEOUT_MS = 6000, STALE_AFTER_MS = 9000, POLL_INTERVAL_MS = 5000,
+    HIDDEN_POLL_INTERVAL_MS = 15000, HIDDEN_STALE_AFTER_MS = 75000, MAX_ATTEMPTS = 3;
+  const TERMINAL_STATUSES = [401, 403, 404, 410];
 
   class LiveStream {
-    heardAt = Date.now(); // the page itself was just read
+    heardAt = Date.now(); // time of the last message; the page load counts as one
     openedAt = Date.now();
     polledAt = 0;
-    failures = 0; // attempts in a row that brought no message
-    connected = false; // this connection has brought a message
-    fresh = true; // what is shown is as new as this connection
-    lost = false; // silent for too long; only a frame or a poll ends it
-    ended = false; // the server said that there is nothing here for us
+    failures = 0; // consecutive connection attempts without a message
+    connected = false; // this connection has delivered a message
+    fresh = true; // the DOM is up to date with this connection
+    stale = false; // silent for too long; cleared only by a frame or a successful poll
+    stopped = false; // the server returned a terminal status
 
     constructor(source) {
       this.source = source;
-      const { organisation } = document.body.dataset; // the page's, whatever another tab has chosen since
-      this.asked = organisation ? { "X-Organisation": organisation } : {};
-      this.lastId = source.dataset.cursor || "";
-      const on = (name, deed) => source.addEventListener(name, (event) => event.target === source && deed(event));
-      on("htmx:sse:before:connection", (event) => this.connecting(event));
+      const { organisation } = document.body.dataset; // this page's organisation, even if another tab has switched
+      this.baseHeaders = organisation ? { "X-Organisation": organisation } : {};
+      this.lastEventId = source.dataset.cursor || "";
+      const on = (name, handler) => source.addEventListener(name, (event) => event.target === source && handler(event));
+      on("htmx:sse:before:connection", (event) => this.handleConnecting(event));
       on("htmx:sse:after:connection", () => (this.openedAt = Date.now()));
-      on("htmx:sse:before:message", (event) => this.heard(event.detail.message));
-      on("htmx:sse:error", (event) => ENDED.includes(event.detail.status) && this.end());
-      on("htmx:sse:close", () => this.later());
-      on("htmx:error", () => this.refused());
-      on("htmx:after:request", (event) => this.refused(event.detail.ctx.response.status));
-      document.addEventListener("visibilitychange", () => document.hidden || this.watch());
+      on("htmx:sse:before:message", (event) => this.handleMessage(event.detail.message));
+      on("htmx:sse:error", (event) => TERMINAL_STATUSES.includes(event.detail.status) && this.stop());
+      on("htmx:sse:close", () => this.scheduleReconnect());
+      on("htmx:error", () => this.handleConnectFailure());
+      on("htmx:after:request", (event) => this.handleConnectFailure(event.detail.ctx.response.status));
+      document.addEventListener("visibilitychange", () => document.hidden || this.runWatchdog());
       source.setAttribute("hx-swap", "none");
-      source.setAttribute("hx-trigger", "portal:never"); // htmx may start before or after this file: only open() connects
+      source.setAttribute("hx-trigger", "portal:never"); // htmx may initialise before or after this script; only open() connects
       source.setAttribute("hx-sse:connect", source.dataset.stream);
-      setInterval(() => this.watch(), 500);
+      setInterval(() => this.runWatchdog(), 500);
       this.open();
     }
 
-    address() {
+    buildUrl() {
       const { stream } = this.source.dataset;
-      return `${stream}${stream.includes("?") ? "&" : "?"}after=${encodeURIComponent(this.lastId)}`;
+      return `${stream}${stream.includes("?") ? "&" : "?"}after=${encodeURIComponent(this.lastEventId)}`;
     }
 
-    connecting(event) {
+    handleConnecting(event) {
       this.connection = event.detail.connection;
-      const again = this.connection.attempt > 0;
-      if (again) {
+      const isReconnect = this.connection.attempt > 0;
+      if (isReconnect) {
         this.failures += 1;
         [this.connected, this.fresh] = [false, false];
       }
-      if (this.ended || (again && this.failures > TRIES)) event.preventDefault(); // closes; later() goes on at a calmer pace
+      if (this.stopped || (isReconnect && this.failures > MAX_ATTEMPTS)) event.preventDefault(); // scheduleReconnect() then retries more slowly
     }
 
-    refused(status = 0) { // the very first request of a connection failed
+    handleConnectFailure(status = 0) { // the initial request of a connection failed
       this.failures += 1;
-      if (ENDED.includes(status)) this.end();
-      else this.later();
+      if (TERMINAL_STATUSES.includes(status)) this.stop();
+      else this.scheduleReconnect();
     }
 
-    later() {
-      if (this.ended) return;
-      clearTimeout(this.timer);
-      this.timer = setTimeout(() => this.open(), (this.failures > TRIES ? 4000 : 700 * 2 ** this.failures) * (0.8 + 0.4 * Math.random()));
+    scheduleReconnect() {
+      if (this.stopped) return;
+      clearTimeout(this.reconnectTimer);
+      this.reconnectTimer = setTimeout(() => this.open(), (this.failures > MAX_ATTEMPTS ? 4000 : 700 * 2 ** this.failures) * (0.8 + 0.4 * Math.random()));
     }
 
     open() {
-      if (this.source._htmx?.sse || document.hidden) return document.hidden ? this.later() : undefined;
-      const headers = this.lastId ? { ...this.asked, "Last-Event-ID": this.lastId } : this.asked;
+      if (this.source._htmx?.sse || document.hidden) return document.hidden ? this.scheduleReconnect() : undefined;
+      const headers = this.lastEventId ? { ...this.baseHeaders, "Last-Event-ID": this.lastEventId } : this.baseHeaders;
       if (this.failures) [this.connected, this.fresh] = [false, false];
-      htmx.ajax("GET", this.address(), { source: this.source, swap: "none", timeout: 3000, headers });
+      htmx.ajax("GET", this.buildUrl(), { source: this.source, swap: "none", timeout: 3000, headers });
     }
 
-    heard(message) {
+    handleMessage(message) {
       this.heardAt = Date.now();
       this.connected = true;
       this.failures = 0;
-      if (message.id) this.lastId = message.id;
-      if (!message.event) [this.fresh, this.lost] = [true, false];
-      this.tell();
+      if (message.id) this.lastEventId = message.id;
+      if (!message.event) [this.fresh, this.stale] = [true, false];
+      this.dispatchState();
     }
 
-    end() {
-      this.ended = this.lost = true;
-      this.tell();
+    stop() {
+      this.stopped = this.stale = true;
+      this.dispatchState();
     }
 
     async poll() {
       this.polledAt = Date.now();
-      const answer = await fetch(this.source.dataset.poll, { headers: { ...this.asked, "HX-Request": "true" }, signal: AbortSignal.timeout(4000) });
-      if (ENDED.includes(answer.status)) return this.end();
-      const text = await answer.text();
-      if (!answer.ok || !text.includes("<hx-partial")) return; // a sign-in page is not news
-      if (this.connection?.reader && this.connected && this.fresh && !this.lost) return; // the stream is ahead of this answer
+      const response = await fetch(this.source.dataset.poll, { headers: { ...this.baseHeaders, "HX-Request": "true" }, signal: AbortSignal.timeout(4000) });
+      if (TERMINAL_STATUSES.includes(response.status)) return this.stop();
+      const text = await response.text();
+      if (!response.ok || !text.includes("<hx-partial")) return; // e.g. a redirect to the sign-in page
+      if (this.connection?.reader && this.connected && this.fresh && !this.stale) return; // the stream is newer than this response
       await htmx.swap({ sourceElement: this.source, target: this.source, text, swap: "none" });
-      this.connection?.reader?.cancel(); // a stream that wakes up would tell only what changed since its own last frame
-      this.heardAt = this.answeredAt = Date.now();
-      this.lost = false;
-      this.tell();
+      this.connection?.reader?.cancel(); // force a reconnect: a resumed stream would send only changes since its last frame
+      this.heardAt = this.pollSucceededAt = Date.now();
+      this.stale = false;
+      this.dispatchState();
     }
 
-    watch() {
+    runWatchdog() {
       const now = Date.now(), { reader } = this.connection ?? {};
-      if (now - this.heardAt >= (document.hidden ? HIDDEN_STALE : STALE)) this.lost = true;
-      if (!document.hidden && reader && now - Math.max(this.heardAt, this.openedAt) > SILENT) reader.cancel();
-      const every = document.hidden ? HIDDEN_POLL : this.failures >= TRIES ? POLL : this.lost ? POLL : Infinity;
-      if (this.source.dataset.poll && !this.ended && now - this.polledAt >= every) this.poll().catch(() => this.tell());
-      this.tell();
+      if (now - this.heardAt >= (document.hidden ? HIDDEN_STALE_AFTER_MS : STALE_AFTER_MS)) this.stale = true;
+      if (!document.hidden && reader && now - Math.max(this.heardAt, this.openedAt) > SILENCE_TIMEOUT_MS) reader.cancel();
+      const pollInterval = document.hidden ? HIDDEN_POLL_INTERVAL_MS : this.failures >= MAX_ATTEMPTS ? POLL_INTERVAL_MS : this.stale ? POLL_INTERVAL_MS : Infinity;
+      if (this.source.dataset.poll && !this.stopped && now - this.polledAt >= pollInterval) this.poll().catch(() => this.dispatchState());
+      this.dispatchState();
     }
 
-    state() {
-      if (this.lost) return "stale";
-      const silence = Date.now() - this.heardAt;
-      if (this.connected && this.fresh && silence < SILENT) return "live";
-      return Date.now() - (this.answeredAt ?? 0) < SILENT ? "live" : "reconnecting";
+    getState() {
+      if (this.stale) return "stale";
+      const silenceMs = Date.now() - this.heardAt;
+      if (this.connected && this.fresh && silenceMs < SILENCE_TIMEOUT_MS) return "live";
+      return Date.now() - (this.pollSucceededAt ?? 0) < SILENCE_TIMEOUT_MS ? "live" : "reconnecting";
     }
 
-    tell() {
+    dispatchState() {
       const { heardAt, connected } = this;
-      document.dispatchEvent(new CustomEvent("portal:live", { detail: { state: this.state(), heardAt, never: !connected && !this.failures } }));
+      document.dispatchEvent(new CustomEvent("portal:live", { detail: { state: this.getState(), heardAt, never: !connected && !this.failures } }));
     }
   }
 

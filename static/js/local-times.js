@@ -1,4 +1,4 @@
-// Clock times inside SVG text cannot be elements of their own: put them into the viewer's zone after load and after each swap.
+// SVG text cannot contain custom elements, so convert its times to the viewer's time zone on load and after each swap.
 {
   const localise = (root) => {
     for (const span of root.querySelectorAll("tspan[data-at]")) {

@@ -1,12 +1,12 @@
-// Menus are <details>; a click elsewhere and Escape close them, Escape gives the focus back.
+// Menus are <details> elements. An outside click or Escape closes them; Escape also restores focus.
 {
-  const open = () => document.querySelectorAll("details.menu[open]");
+  const getOpenMenus = () => document.querySelectorAll("details.menu[open]");
   document.addEventListener("click", (event) => {
-    for (const menu of open()) if (!menu.contains(event.target)) menu.open = false;
+    for (const menu of getOpenMenus()) if (!menu.contains(event.target)) menu.open = false;
   });
   document.addEventListener("keydown", (event) => {
     if (event.key !== "Escape") return;
-    for (const menu of open()) {
+    for (const menu of getOpenMenus()) {
       menu.open = false;
       menu.querySelector("summary").focus();
     }

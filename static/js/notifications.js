@@ -1,36 +1,36 @@
-// <form data-notifications="key">: lets this browser show notifications; hidden where it cannot, or does already.
+// <form data-notifications="key">: subscribes this browser to Web Push. Hidden if unsupported or already subscribed.
 for (const form of document.querySelectorAll("form[data-notifications]")) {
-  const key = form.dataset.notifications, said = form.querySelector("[role=status]");
-  const elsewhere = document.querySelector("[data-no-notifications]");
+  const vapidKey = form.dataset.notifications, statusRegion = form.querySelector("[role=status]");
+  const unsupportedNotice = document.querySelector("[data-no-notifications]");
   if (!("serviceWorker" in navigator && "PushManager" in globalThis && "Notification" in globalThis)) continue;
-  elsewhere.hidden = true;
-  const worker = navigator.serviceWorker.register("/service-worker.js").then(() => navigator.serviceWorker.ready);
-  const keyOf = (one) => btoa(String.fromCharCode(...new Uint8Array(one))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-  const known = async () => {
-    const there = await (await worker).pushManager.getSubscription();
-    const fits = there && keyOf(there.options.applicationServerKey) === key;
-    return { there, on: fits && [...document.querySelectorAll("[data-endpoint]")].some((row) => row.dataset.endpoint === there.endpoint) };
+  unsupportedNotice.hidden = true;
+  const registration = navigator.serviceWorker.register("/service-worker.js").then(() => navigator.serviceWorker.ready);
+  const toBase64Url = (buffer) => btoa(String.fromCharCode(...new Uint8Array(buffer))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  const getSubscriptionState = async () => {
+    const subscription = await (await registration).pushManager.getSubscription();
+    const keyMatches = subscription && toBase64Url(subscription.options.applicationServerKey) === vapidKey;
+    return { subscription, isRegistered: keyMatches && [...document.querySelectorAll("[data-endpoint]")].some((row) => row.dataset.endpoint === subscription.endpoint) };
   };
-  known().then(({ on }) => { form.hidden = on; }, () => { elsewhere.hidden = false; });
+  getSubscriptionState().then(({ isRegistered }) => { form.hidden = isRegistered; }, () => { unsupportedNotice.hidden = false; });
   form.addEventListener("submit", async (event) => {
     if (form.elements.endpoint.value) return;
     event.preventDefault();
-    said.textContent = "";
+    statusRegion.textContent = "";
     try {
       if (await Notification.requestPermission() !== "granted") {
-        said.textContent = "Notifications are blocked for this site. Allow them in the browser's settings, then press again.";
+        statusRegion.textContent = "Notifications are blocked for this site. Allow them in the browser's settings, then press again.";
         return;
       }
-      const { there } = await known();
-      if (there && keyOf(there.options.applicationServerKey) !== key) await there.unsubscribe();
-      const made = await (await worker).pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: key });
-      const { endpoint, keys } = made.toJSON();
+      const { subscription } = await getSubscriptionState();
+      if (subscription && toBase64Url(subscription.options.applicationServerKey) !== vapidKey) await subscription.unsubscribe();
+      const newSubscription = await (await registration).pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: vapidKey });
+      const { endpoint, keys } = newSubscription.toJSON();
       form.elements.endpoint.value = endpoint;
       form.elements.public_key.value = keys.p256dh;
       form.elements.secret.value = keys.auth;
       form.requestSubmit();
     } catch (error) {
-      said.textContent = `This browser cannot get notifications: ${error.message}`;
+      statusRegion.textContent = `This browser cannot get notifications: ${error.message}`;
     }
   });
 }

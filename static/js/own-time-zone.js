@@ -1,8 +1,8 @@
-// <select data-own-time-zone>: begins with the zone that this browser is set to.
+// <select data-own-time-zone>: defaults to the browser's time zone.
 {
-  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  for (const list of document.querySelectorAll("select[data-own-time-zone]")) {
-    const own = [...list.options].some((option) => option.value === zone);
-    if (own && !list.querySelector("option[selected]:not(:first-child)")) list.value = zone;
+  const browserZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  for (const select of document.querySelectorAll("select[data-own-time-zone]")) {
+    const hasOption = [...select.options].some((option) => option.value === browserZone);
+    if (hasOption && !select.querySelector("option[selected]:not(:first-child)")) select.value = browserZone;
   }
 }

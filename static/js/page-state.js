@@ -1,8 +1,8 @@
-// A tab in the background says how the rollback stands: the title gets a sign, the icon a shape.
+// Shows the rollback state in the tab title and favicon, so that it is visible from a background tab.
 {
-  const SIGNS = { running: "▶", verifying: "▶", cancelling: "▶", queued: "…", paused: "⏸", succeeded: "✓", failed: "✗", rejected: "✗",
+  const STATE_SYMBOLS = { running: "▶", verifying: "▶", cancelling: "▶", queued: "…", paused: "⏸", succeeded: "✓", failed: "✗", rejected: "✗",
     needs_operator: "⚠", awaiting_approval: "⚠", unknown: "⚠", cancelled: "–", expired: "–" };
-  const SHAPES = {
+  const FAVICON_SHAPES = {
     "▶": '<circle cx="16" cy="16" r="15" fill="#1a56c4"/><path d="M12 9v14l12-7z" fill="#fff"/>',
     "…": '<circle cx="16" cy="16" r="13" fill="none" stroke="#5c6675" stroke-width="4" stroke-dasharray="6 5"/>',
     "⏸": '<circle cx="16" cy="16" r="15" fill="#414a58"/><path d="M12 10v12M20 10v12" stroke="#fff" stroke-width="4"/>',
@@ -11,19 +11,19 @@
     "⚠": '<path d="M16 2 31 29H1z" fill="#c26900"/><path d="M16 11v9M16 24v2" stroke="#fff" stroke-width="4"/>',
     "–": '<rect x="3" y="3" width="26" height="26" rx="5" fill="none" stroke="#414a58" stroke-width="4"/><path d="M10 16h12" stroke="#414a58" stroke-width="4"/>',
   };
-  const title = document.title;
-  const icon = document.querySelector('link[rel="icon"]');
-  let shown = "";
+  const baseTitle = document.title;
+  const favicon = document.querySelector('link[rel="icon"]');
+  let currentState = "";
 
-  function show() {
-    const holder = document.querySelector("[data-page-state], [data-rollback-state]");
-    const state = holder?.dataset.pageState || holder?.dataset.rollbackState;
-    if (!state || state === shown || !SIGNS[state]) return;
-    shown = state;
-    document.title = `${SIGNS[state]} ${title}`;
-    if (icon) icon.href = `data:image/svg+xml,${encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">${SHAPES[SIGNS[state]]}</svg>`)}`;
+  function updateTab() {
+    const stateElement = document.querySelector("[data-page-state], [data-rollback-state]");
+    const state = stateElement?.dataset.pageState || stateElement?.dataset.rollbackState;
+    if (!state || state === currentState || !STATE_SYMBOLS[state]) return;
+    currentState = state;
+    document.title = `${STATE_SYMBOLS[state]} ${baseTitle}`;
+    if (favicon) favicon.href = `data:image/svg+xml,${encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">${FAVICON_SHAPES[STATE_SYMBOLS[state]]}</svg>`)}`;
   }
 
-  show();
-  document.addEventListener("htmx:after:swap", show);
+  updateTab();
+  document.addEventListener("htmx:after:swap", updateTab);
 }

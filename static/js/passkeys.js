@@ -1,24 +1,24 @@
-// <form data-passkey="get|create" data-options="/address">: the browser's passkeys answer what the server asks; hidden where there are none.
+// <form data-passkey="get|create" data-options="/url">: runs a WebAuthn ceremony with the server's options. Hidden if unsupported.
 for (const form of document.querySelectorAll("form[data-passkey]")) {
-  const kind = form.dataset.passkey;
-  const parse = globalThis.PublicKeyCredential?.[kind === "create" ? "parseCreationOptionsFromJSON" : "parseRequestOptionsFromJSON"];
-  if (!parse) continue;
+  const operation = form.dataset.passkey;
+  const parseOptions = globalThis.PublicKeyCredential?.[operation === "create" ? "parseCreationOptionsFromJSON" : "parseRequestOptionsFromJSON"];
+  if (!parseOptions) continue;
   form.hidden = false;
-  const said = form.querySelector("[role=status]");
-  const credential = form.elements.credential;
+  const statusRegion = form.querySelector("[role=status]");
+  const credentialField = form.elements.credential;
   form.addEventListener("submit", async (event) => {
-    if (credential.value) return;
+    if (credentialField.value) return;
     event.preventDefault();
-    said.textContent = "";
+    statusRegion.textContent = "";
     try {
-      const asked = await fetch(form.dataset.options, { method: "POST", headers: { "X-CSRFToken": form.elements.csrfmiddlewaretoken.value } });
-      if (!asked.ok) throw new Error(asked.statusText);
-      const options = parse.call(PublicKeyCredential, (await asked.json()).publicKey);
-      const answer = await navigator.credentials[kind]({ publicKey: options });
-      credential.value = JSON.stringify(answer.toJSON());
+      const response = await fetch(form.dataset.options, { method: "POST", headers: { "X-CSRFToken": form.elements.csrfmiddlewaretoken.value } });
+      if (!response.ok) throw new Error(response.statusText);
+      const options = parseOptions.call(PublicKeyCredential, (await response.json()).publicKey);
+      const credential = await navigator.credentials[operation]({ publicKey: options });
+      credentialField.value = JSON.stringify(credential.toJSON());
       form.requestSubmit();
     } catch {
-      said.textContent = "No passkey answered. Nothing was done; try again or take another way.";
+      statusRegion.textContent = "No passkey answered. Nothing was done; try again or take another way.";
     }
   });
 }

@@ -1,133 +1,133 @@
-// <pick-one data-from="/pickers/people/?of=&q=">: its text field offers what fits while one types, as a combobox of WAI-ARIA.
-// The likely choices are in the page and stand there at once; the server is asked for the others. The form sends the value of
-// what was chosen, or else the words as they were typed, which the server understands too.
+// <pick-one data-from="/pickers/people/?of=&q=">: a WAI-ARIA combobox with autocomplete.
+// Suggestions embedded in the page appear immediately; other choices are fetched from the server. The form submits the
+// selected choice's value, or otherwise the typed text, which the server also accepts.
 {
-  const PAUSE = 80; // milliseconds between the last key and the question
-  const NOTHING = "Nothing fits these words.";
-  let fields = 0;
-  const plain = (text) => text.normalize("NFKD").replace(/[\u0300-\u036f]/g, "").toLowerCase();
+  const DEBOUNCE_MS = 80;
+  const NO_MATCHES_MESSAGE = "Nothing fits these words.";
+  let pickerCount = 0;
+  const normaliseText = (text) => text.normalize("NFKD").replace(/[\u0300-\u036f]/g, "").toLowerCase();
 
   customElements.define("pick-one", class extends HTMLElement {
     connectedCallback() {
-      if (this.list) return; // it was only moved
-      this.box = this.querySelector("input[list]");
-      this.likely = [...this.querySelectorAll("datalist option")].map((one) => ({ value: one.dataset.value, text: one.value, note: one.getAttribute("label") ?? "" }));
-      this.chosen = this.box.dataset.value ? { value: this.box.dataset.value, text: this.box.defaultValue } : null;
-      this.answers = new Map(); // what was typed → what the server found, and a note below it
-      this.found = []; // what the list shows
-      this.list = Object.assign(document.createElement("ul"), { id: `picker-${fields += 1}`, hidden: true });
-      this.list.setAttribute("role", "listbox");
-      this.list.setAttribute("aria-label", this.box.labels[0]?.textContent.trim() ?? "");
-      this.said = Object.assign(document.createElement("span"), { className: "visually-hidden" });
-      this.said.setAttribute("role", "status");
-      this.box.parentElement.append(this.list, this.said);
-      this.box.removeAttribute("list");
-      for (const [name, value] of Object.entries({ role: "combobox", "aria-autocomplete": "list", "aria-expanded": "false", "aria-controls": this.list.id })) this.box.setAttribute(name, value);
-      this.box.addEventListener("focus", () => this.box.select());
-      this.box.addEventListener("click", () => this.list.hidden && this.search());
-      this.box.addEventListener("input", () => this.search());
-      this.box.addEventListener("keydown", (event) => this.pressed(event));
-      this.box.addEventListener("blur", () => this.close());
-      this.list.addEventListener("pointerdown", (event) => event.preventDefault()); // the field keeps the focus
-      this.list.addEventListener("click", ({ target }) => target.closest("[role=option]") && this.choose(this.found[[...this.list.children].indexOf(target.closest("[role=option]"))]));
-      this.box.form?.addEventListener("formdata", ({ formData }) => this.isChosen() && formData.set(this.box.name, this.chosen.value));
+      if (this.listbox) return; // already initialised; the element was moved in the DOM
+      this.input = this.querySelector("input[list]");
+      this.suggestions = [...this.querySelectorAll("datalist option")].map((option) => ({ value: option.dataset.value, text: option.value, note: option.getAttribute("label") ?? "" }));
+      this.selected = this.input.dataset.value ? { value: this.input.dataset.value, text: this.input.defaultValue } : null;
+      this.resultCache = new Map(); // query → [choices, note shown below them]
+      this.visibleChoices = [];
+      this.listbox = Object.assign(document.createElement("ul"), { id: `picker-${pickerCount += 1}`, hidden: true });
+      this.listbox.setAttribute("role", "listbox");
+      this.listbox.setAttribute("aria-label", this.input.labels[0]?.textContent.trim() ?? "");
+      this.liveRegion = Object.assign(document.createElement("span"), { className: "visually-hidden" });
+      this.liveRegion.setAttribute("role", "status");
+      this.input.parentElement.append(this.listbox, this.liveRegion);
+      this.input.removeAttribute("list");
+      for (const [name, value] of Object.entries({ role: "combobox", "aria-autocomplete": "list", "aria-expanded": "false", "aria-controls": this.listbox.id })) this.input.setAttribute(name, value);
+      this.input.addEventListener("focus", () => this.input.select());
+      this.input.addEventListener("click", () => this.listbox.hidden && this.search());
+      this.input.addEventListener("input", () => this.search());
+      this.input.addEventListener("keydown", (event) => this.handleKeydown(event));
+      this.input.addEventListener("blur", () => this.close());
+      this.listbox.addEventListener("pointerdown", (event) => event.preventDefault()); // keep focus in the input
+      this.listbox.addEventListener("click", ({ target }) => target.closest("[role=option]") && this.selectChoice(this.visibleChoices[[...this.listbox.children].indexOf(target.closest("[role=option]"))]));
+      this.input.form?.addEventListener("formdata", ({ formData }) => this.hasSelection() && formData.set(this.input.name, this.selected.value));
     }
 
-    isChosen() {
-      return !this.hasAttribute("data-several") && this.chosen?.text === this.box.value;
+    hasSelection() {
+      return !this.hasAttribute("data-several") && this.selected?.text === this.input.value;
     }
 
     search() {
-      const typed = this.box.value.trim();
-      clearTimeout(this.asking);
-      if (!typed || this.isChosen()) return this.show(this.likely);
-      if (this.answers.has(typed)) return this.show(...this.answers.get(typed));
-      const words = plain(typed).split(/[\s/]+/);
-      const known = new Map([...this.found, ...this.likely].map((one) => [one.value, one]));
-      const near = [...known.values()].filter((one) => words.every((word) => plain(`${one.text} ${one.note}`).includes(word)));
-      if (!this.dataset.from) return this.show(near, near.length ? "" : NOTHING); // every choice is in the page
-      this.show(near, "Searching …");
-      this.asking = setTimeout(() => this.ask(typed, near), PAUSE);
+      const query = this.input.value.trim();
+      clearTimeout(this.debounceTimer);
+      if (!query || this.hasSelection()) return this.renderChoices(this.suggestions);
+      if (this.resultCache.has(query)) return this.renderChoices(...this.resultCache.get(query));
+      const terms = normaliseText(query).split(/[\s/]+/);
+      const candidates = new Map([...this.visibleChoices, ...this.suggestions].map((choice) => [choice.value, choice]));
+      const localMatches = [...candidates.values()].filter((choice) => terms.every((term) => normaliseText(`${choice.text} ${choice.note}`).includes(term)));
+      if (!this.dataset.from) return this.renderChoices(localMatches, localMatches.length ? "" : NO_MATCHES_MESSAGE); // all choices are embedded in the page
+      this.renderChoices(localMatches, "Searching …");
+      this.debounceTimer = setTimeout(() => this.fetchChoices(query, localMatches), DEBOUNCE_MS);
     }
 
-    async ask(typed, near) {
-      const answer = await fetch(this.dataset.from + encodeURIComponent(typed)).catch(() => null);
-      const { choices, more } = answer?.ok ? await answer.json() : {};
-      if (choices) this.answers.set(typed, [choices, more ? "Type more to see others." : choices.length ? "" : NOTHING]);
-      if (this.box.value.trim() !== typed || this.list.hidden) return; // they went on
-      if (choices) this.show(...this.answers.get(typed));
-      else this.show(near, "The search does not answer. Write the whole name.");
+    async fetchChoices(query, localMatches) {
+      const response = await fetch(this.dataset.from + encodeURIComponent(query)).catch(() => null);
+      const { choices, more: hasMore } = response?.ok ? await response.json() : {};
+      if (choices) this.resultCache.set(query, [choices, hasMore ? "Type more to see others." : choices.length ? "" : NO_MATCHES_MESSAGE]);
+      if (this.input.value.trim() !== query || this.listbox.hidden) return; // outdated response
+      if (choices) this.renderChoices(...this.resultCache.get(query));
+      else this.renderChoices(localMatches, "The search does not answer. Write the whole name.");
     }
 
-    show(found, note = "") {
-      const typed = this.box.value.trim() && !this.isChosen(), marked = this.found[this.place]?.value;
-      const line = (words, role) => {
-        const made = Object.assign(document.createElement("li"), { textContent: words });
-        made.setAttribute("role", role);
-        return made;
+    renderChoices(choices, note = "") {
+      const hasQuery = this.input.value.trim() && !this.hasSelection(), activeValue = this.visibleChoices[this.activeIndex]?.value;
+      const createRow = (text, role) => {
+        const row = Object.assign(document.createElement("li"), { textContent: text });
+        row.setAttribute("role", role);
+        return row;
       };
-      const lines = found.map((one, place) => {
-        const option = Object.assign(line(one.text, "option"), { id: `${this.list.id}-${place}` });
-        if (one.note) option.append(" ", Object.assign(document.createElement("span"), { className: "note", textContent: one.note }));
+      const options = choices.map((choice, index) => {
+        const option = Object.assign(createRow(choice.text, "option"), { id: `${this.listbox.id}-${index}` });
+        if (choice.note) option.append(" ", Object.assign(document.createElement("span"), { className: "note", textContent: choice.note }));
         return option;
       });
-      this.found = found;
-      this.list.replaceChildren(...lines, ...(note ? [Object.assign(line(note, "presentation"), { className: "note" })] : []));
-      this.list.hidden = false;
-      this.box.setAttribute("aria-expanded", "true");
-      // What is marked stays so when the server answers: Enter takes what somebody has seen.
-      this.go(typed && found.length ? Math.max(0, found.findIndex((one) => one.value === marked)) : -1);
-      this.said.textContent = `${found.length} to choose from. ${note}`;
+      this.visibleChoices = choices;
+      this.listbox.replaceChildren(...options, ...(note ? [Object.assign(createRow(note, "presentation"), { className: "note" })] : []));
+      this.listbox.hidden = false;
+      this.input.setAttribute("aria-expanded", "true");
+      // Keep the active option when server results arrive, so that Enter selects what the user saw.
+      this.setActiveOption(hasQuery && choices.length ? Math.max(0, choices.findIndex((choice) => choice.value === activeValue)) : -1);
+      this.liveRegion.textContent = `${choices.length} to choose from. ${note}`;
     }
 
-    go(place) {
-      this.place = place;
-      [...this.list.children].forEach((line, each) => line.matches("[role=option]") && line.setAttribute("aria-selected", String(each === place)));
-      const line = this.list.children[place];
-      if (place < 0 || !line) return this.box.removeAttribute("aria-activedescendant");
-      this.box.setAttribute("aria-activedescendant", line.id);
-      line.scrollIntoView({ block: "nearest" });
+    setActiveOption(index) {
+      this.activeIndex = index;
+      [...this.listbox.children].forEach((row, rowIndex) => row.matches("[role=option]") && row.setAttribute("aria-selected", String(rowIndex === index)));
+      const row = this.listbox.children[index];
+      if (index < 0 || !row) return this.input.removeAttribute("aria-activedescendant");
+      this.input.setAttribute("aria-activedescendant", row.id);
+      row.scrollIntoView({ block: "nearest" });
     }
 
-    pressed(event) {
-      const open = !this.list.hidden, step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-      if (step && !open) this.search();
-      else if (step && this.found.length) this.go((this.place + step + this.found.length + (this.place < 0 && step < 0 ? 1 : 0)) % this.found.length);
-      else if (event.key === "Enter" && open && this.place >= 0) this.choose(this.found[this.place]);
-      else if (event.key === "Tab" && open && this.place >= 0) return this.choose(this.found[this.place]);
-      else if (event.key === "Escape" && open) this.undo();
+    handleKeydown(event) {
+      const isOpen = !this.listbox.hidden, direction = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+      if (direction && !isOpen) this.search();
+      else if (direction && this.visibleChoices.length) this.setActiveOption((this.activeIndex + direction + this.visibleChoices.length + (this.activeIndex < 0 && direction < 0 ? 1 : 0)) % this.visibleChoices.length);
+      else if (event.key === "Enter" && isOpen && this.activeIndex >= 0) this.selectChoice(this.visibleChoices[this.activeIndex]);
+      else if (event.key === "Tab" && isOpen && this.activeIndex >= 0) return this.selectChoice(this.visibleChoices[this.activeIndex]);
+      else if (event.key === "Escape" && isOpen) this.revertInput();
       else return;
       event.preventDefault();
-      event.stopPropagation(); // Escape closes the list, and not what is around the field
+      event.stopPropagation(); // Escape must close only the list, not an enclosing dialog or menu
     }
 
-    choose(one) {
-      if (this.hasAttribute("data-several")) this.add(one);
-      else this.box.value = (this.chosen = one).text;
+    selectChoice(choice) {
+      if (this.hasAttribute("data-several")) this.addCheckbox(choice);
+      else this.input.value = (this.selected = choice).text;
       this.close();
-      this.box.dispatchEvent(new Event("change", { bubbles: true }));
+      this.input.dispatchEvent(new Event("change", { bubbles: true }));
     }
 
-    add(one) {
-      this.box.value = "";
-      const kept = [...this.querySelectorAll(".picked input")].find((each) => each.value === one.value);
-      if (kept) return void (kept.checked = true);
+    addCheckbox(choice) {
+      this.input.value = "";
+      const existingCheckbox = [...this.querySelectorAll(".picked input")].find((input) => input.value === choice.value);
+      if (existingCheckbox) return void (existingCheckbox.checked = true);
       const label = document.createElement("label");
-      const tick = Object.assign(document.createElement("input"), { type: "checkbox", name: this.box.name, value: one.value, checked: true });
-      label.append(tick, Object.assign(document.createElement("span"), { textContent: one.text }));
+      const checkbox = Object.assign(document.createElement("input"), { type: "checkbox", name: this.input.name, value: choice.value, checked: true });
+      label.append(checkbox, Object.assign(document.createElement("span"), { textContent: choice.text }));
       this.querySelector(".picked").append(label);
     }
 
-    undo() {
-      this.box.value = this.chosen?.text ?? "";
+    revertInput() {
+      this.input.value = this.selected?.text ?? "";
       this.close();
     }
 
     close() {
-      clearTimeout(this.asking);
-      this.list.hidden = true;
-      this.box.setAttribute("aria-expanded", "false");
-      this.box.removeAttribute("aria-activedescendant");
+      clearTimeout(this.debounceTimer);
+      this.listbox.hidden = true;
+      this.input.setAttribute("aria-expanded", "false");
+      this.input.removeAttribute("aria-activedescendant");
     }
   });
 }

@@ -1,4 +1,4 @@
-// A button that prints the page. Without JavaScript it stays hidden; the browser's own menu prints as well.
+// Print button. It stays hidden without JavaScript; printing from the browser menu still works.
 for (const button of document.querySelectorAll("[data-print]")) {
   button.hidden = false;
   button.addEventListener("click", () => window.print());

@@ -1,4 +1,4 @@
-// <relative-time datetime data-style>: an instant in the viewer's zone; styles with an age stay fresh.
+// <relative-time datetime data-style>: a timestamp in the viewer's time zone. Styles that show an age update every second.
 customElements.define("relative-time", class extends portal.Ticking {
   static observedAttributes = ["datetime", "data-style"];
 

@@ -1,21 +1,21 @@
-// A form that changes something is sent once: pressing again while its answer is on the way does nothing. The pressed button
-// shows that it is on the way.
+// Prevents double submission of POST forms: further submits are ignored while the response is pending,
+// and the submit button is marked as busy.
 {
-  const STOPPED = 10000; // milliseconds; a page that is still here by then was held back, and may send the form again
-  const sent = new Map(); // form → the button that sent it
+  const RESUBMIT_AFTER_MS = 10000; // if the page is still open by then, assume the navigation was stopped
+  const pendingForms = new Map(); // form → its submit button
 
   function release(form) {
-    sent.get(form)?.removeAttribute("aria-busy");
-    sent.delete(form);
+    pendingForms.get(form)?.removeAttribute("aria-busy");
+    pendingForms.delete(form);
   }
 
   document.addEventListener("submit", (event) => {
     const form = event.target;
-    if (event.defaultPrevented || !form.matches("[method=post]")) return; // htmx sends its forms itself
-    if (sent.has(form)) return event.preventDefault();
-    sent.set(form, event.submitter);
+    if (event.defaultPrevented || !form.matches("[method=post]")) return; // htmx submits its own forms
+    if (pendingForms.has(form)) return event.preventDefault();
+    pendingForms.set(form, event.submitter);
     event.submitter?.setAttribute("aria-busy", "true");
-    setTimeout(release, STOPPED, form);
+    setTimeout(release, RESUBMIT_AFTER_MS, form);
   });
-  addEventListener("pageshow", () => [...sent.keys()].forEach(release)); // the reader came back to the page
+  addEventListener("pageshow", () => [...pendingForms.keys()].forEach(release)); // e.g. restored from the back/forward cache
 }

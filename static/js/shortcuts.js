@@ -1,26 +1,27 @@
-// Keys: ? help, / the search of a list, a goes to Approve (never presses it), g and a letter go to a room. Silent while somebody types.
+// Keyboard shortcuts: ? opens help, / focuses search, a focuses Approve (never clicks it), g plus a letter navigates.
+// Disabled while the user is typing.
 {
-  let armed = 0;
-  const seen = (element) => element.checkVisibility();
-  const deeds = {
+  let prefixPressedAt = 0;
+  const isVisible = (element) => element.checkVisibility();
+  const actions = {
     "?": () => document.getElementById("shortcuts")?.showModal(),
-    a: () => [...document.querySelectorAll("[data-approve]")].find(seen)?.focus(),
-    g: () => (armed = Date.now()),
+    a: () => [...document.querySelectorAll("[data-approve]")].find(isVisible)?.focus(),
+    g: () => (prefixPressedAt = Date.now()),
   };
-  const search = document.querySelector("[type=search]");
-  if (search) deeds["/"] = () => search.select(); // elsewhere the key stays the browser's own
+  const searchInput = document.querySelector("[type=search]");
+  if (searchInput) actions["/"] = () => searchInput.select(); // otherwise leave "/" to the browser
 
   document.addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
     if (event.target.closest?.("input, textarea, select, [contenteditable]") || document.querySelector("dialog[open]")) return;
-    if (Date.now() - armed < 1500 && event.key.length === 1) {
-      armed = 0;
-      const room = [...document.querySelectorAll(".shell-nav a")].find((link) => link.dataset.key === event.key);
-      if (room) return room.click();
+    if (Date.now() - prefixPressedAt < 1500 && event.key.length === 1) {
+      prefixPressedAt = 0;
+      const navLink = [...document.querySelectorAll(".shell-nav a")].find((link) => link.dataset.key === event.key);
+      if (navLink) return navLink.click();
     }
-    if (deeds[event.key]) {
+    if (actions[event.key]) {
       event.preventDefault();
-      deeds[event.key]();
+      actions[event.key]();
     }
   });
 }

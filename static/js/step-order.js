@@ -1,44 +1,44 @@
-// <ol data-order> of forms with a field `to`: rows are also dragged by mouse, and moved by Alt with an arrow key.
-// Every move is sent by the row's own form, so that the server and people without a script do the same.
+// <ol data-order> of forms with a `to` field: reorder rows by drag and drop, or with Alt and an arrow key.
+// Each move submits the row's form, so the request is handled the same way as without JavaScript.
 {
   const list = document.querySelector("[data-order]");
-  const rows = () => [...list.children];
-  const send = (row, to) => {
-    const field = Object.assign(document.createElement("input"), { type: "hidden", name: "to", value: to });
+  const getRows = () => [...list.children];
+  const submitMove = (row, destination) => {
+    const field = Object.assign(document.createElement("input"), { type: "hidden", name: "to", value: destination });
     const form = row.querySelector("form");
     form.append(field);
     form.requestSubmit();
   };
-  const clear = () => rows().forEach((row) => row.removeAttribute("data-over"));
+  const clearDropMarkers = () => getRows().forEach((row) => row.removeAttribute("data-over"));
 
   if (list) {
-    let dragged;
+    let draggedRow;
     list.dataset.draggable = "";
-    for (const row of rows()) row.draggable = true;
+    for (const row of getRows()) row.draggable = true;
     list.addEventListener("dragstart", (event) => {
-      dragged = event.target.closest("li");
-      dragged.dataset.dragged = "";
+      draggedRow = event.target.closest("li");
+      draggedRow.dataset.dragged = "";
       event.dataTransfer.effectAllowed = "move";
     });
-    list.addEventListener("dragend", () => (clear(), dragged?.removeAttribute("data-dragged")));
+    list.addEventListener("dragend", () => (clearDropMarkers(), draggedRow?.removeAttribute("data-dragged")));
     list.addEventListener("dragover", (event) => {
-      const over = event.target.closest("li");
-      if (!dragged || !over) return;
+      const targetRow = event.target.closest("li");
+      if (!draggedRow || !targetRow) return;
       event.preventDefault();
-      clear();
-      if (over !== dragged) over.dataset.over = rows().indexOf(over) < rows().indexOf(dragged) ? "before" : "after";
+      clearDropMarkers();
+      if (targetRow !== draggedRow) targetRow.dataset.over = getRows().indexOf(targetRow) < getRows().indexOf(draggedRow) ? "before" : "after";
     });
     list.addEventListener("drop", (event) => {
       event.preventDefault();
-      const over = event.target.closest("li");
-      if (over && over !== dragged) send(dragged, rows().indexOf(over) + 1);
+      const targetRow = event.target.closest("li");
+      if (targetRow && targetRow !== draggedRow) submitMove(draggedRow, getRows().indexOf(targetRow) + 1);
     });
     list.addEventListener("keydown", (event) => {
       const row = event.target.closest("li");
-      const to = { ArrowUp: "up", ArrowDown: "down" }[event.key];
-      if (!event.altKey || !to || !row) return;
+      const direction = { ArrowUp: "up", ArrowDown: "down" }[event.key];
+      if (!event.altKey || !direction || !row) return;
       event.preventDefault();
-      if (!row.querySelector(`[value="${to}"]`).disabled) send(row, to);
+      if (!row.querySelector(`[value="${direction}"]`).disabled) submitMove(row, direction);
     });
   }
 }

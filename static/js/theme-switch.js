@@ -1,26 +1,26 @@
-// <theme-switch>: three buttons, remembered in this browser; an empty value follows the device.
+// <theme-switch>: three buttons; the choice is saved in localStorage. An empty value follows the system theme.
 customElements.define("theme-switch", class extends HTMLElement {
   connectedCallback() {
     this.hidden = false;
     this.addEventListener("click", (event) => {
       const button = event.target.closest("button");
-      if (button) this.choose(button.value);
+      if (button) this.setTheme(button.value);
     });
-    this.show(document.documentElement.dataset.theme || "");
+    this.updateButtons(document.documentElement.dataset.theme || "");
   }
 
-  choose(value) {
-    if (value) {
-      localStorage.setItem("theme", value);
-      document.documentElement.dataset.theme = value;
+  setTheme(theme) {
+    if (theme) {
+      localStorage.setItem("theme", theme);
+      document.documentElement.dataset.theme = theme;
     } else {
       localStorage.removeItem("theme");
       delete document.documentElement.dataset.theme;
     }
-    this.show(value);
+    this.updateButtons(theme);
   }
 
-  show(value) {
-    for (const button of this.querySelectorAll("button")) button.setAttribute("aria-pressed", button.value === value);
+  updateButtons(theme) {
+    for (const button of this.querySelectorAll("button")) button.setAttribute("aria-pressed", button.value === theme);
   }
 });

@@ -1,5 +1,5 @@
-// Put the reader's choice of colours on <html> before anything is painted. Loaded without defer, on purpose.
+// Applies the saved theme to <html> before first paint. Deliberately loaded without defer.
 {
-  const choice = localStorage.getItem("theme");
-  if (choice === "light" || choice === "dark") document.documentElement.dataset.theme = choice;
+  const theme = localStorage.getItem("theme");
+  if (theme === "light" || theme === "dark") document.documentElement.dataset.theme = theme;
 }

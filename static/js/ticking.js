@@ -1,13 +1,13 @@
-// One tick a second for the whole page, and the elements that live by it.
+// A single one-second timer shared by all time-dependent elements.
 setInterval(() => document.dispatchEvent(new Event("portal:tick")), 1000);
 
-// An element whose words change with time: drawn when it appears, when it changes, and each second while `ticks`.
+// Base class for time-dependent elements. Renders on connect, on attribute change, and every second if `ticks` is true.
 portal.Ticking = class extends HTMLElement {
   get ticks() {
     return true;
   }
 
-  // Where a clock ends: at `until`, and once that has passed at `then`, where the server names one.
+  // The deadline: `until`, or `then` (if set) once `until` has passed.
   get end() {
     const [until, then] = ["until", "then"].map((name) => Date.parse(this.getAttribute(name)));
     return until <= portal.now() && then > until ? then : until;

@@ -1,10 +1,10 @@
-// <form data-guard>: the browser asks before work that was typed and not sent is thrown away.
+// <form data-guard>: asks for confirmation before leaving the page with unsaved changes.
 {
-  const changed = new Set();
-  document.addEventListener("input", ({ target }) => target.form?.matches("[data-guard]") && changed.add(target.form));
-  document.addEventListener("submit", ({ target }) => changed.delete(target));
-  document.addEventListener("reset", ({ target }) => changed.delete(target));
+  const dirtyForms = new Set();
+  document.addEventListener("input", ({ target }) => target.form?.matches("[data-guard]") && dirtyForms.add(target.form));
+  document.addEventListener("submit", ({ target }) => dirtyForms.delete(target));
+  document.addEventListener("reset", ({ target }) => dirtyForms.delete(target));
   addEventListener("beforeunload", (event) => {
-    if ([...changed].some((form) => form.isConnected)) event.preventDefault();
+    if ([...dirtyForms].some((form) => form.isConnected)) event.preventDefault();
   });
 }

@@ -1,4 +1,4 @@
-// <wall-clock>: the time of day in the viewer's zone, with the zone's name.
+// <wall-clock>: the current time in the viewer's time zone, with the zone name.
 customElements.define("wall-clock", class extends portal.Ticking {
   render() {
     const now = portal.now();

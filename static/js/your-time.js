@@ -1,15 +1,15 @@
-// <your-time from until data-words>: the same hours in the reader's own zone, where the page is written in another one.
+// <your-time from until data-words>: the time range in the browser's time zone, if the page uses a different one.
 customElements.define("your-time", class extends portal.Ticking {
   render() {
-    this.say((this.text ??= this.words())); // also after the page has been read again
+    this.say((this.cachedText ??= this.formatLocalRange())); // restores the text after a live update
   }
 
-  words() {
+  formatLocalRange() {
     const [from, until] = ["from", "until"].map((name) => new Date(this.getAttribute(name)));
-    const shown = { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
-    const own = new Intl.DateTimeFormat("en-GB", shown);
-    const there = new Intl.DateTimeFormat("en-GB", { ...shown, timeZone: document.documentElement.dataset.zone });
-    if (isNaN(from) || isNaN(until) || own.format(from) === there.format(from)) return "";
-    return `${this.dataset.words} ${own.formatRange(from, until)}`;
+    const formatOptions = { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
+    const browserFormat = new Intl.DateTimeFormat("en-GB", formatOptions);
+    const pageFormat = new Intl.DateTimeFormat("en-GB", { ...formatOptions, timeZone: document.documentElement.dataset.zone });
+    if (isNaN(from) || isNaN(until) || browserFormat.format(from) === pageFormat.format(from)) return "";
+    return `${this.dataset.words} ${browserFormat.formatRange(from, until)}`;
   }
 });
