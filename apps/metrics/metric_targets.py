@@ -75,7 +75,7 @@ def set_targets(organisation: Organisation, *, by: Any, targets: Mapping[str, fl
         _describe_target(metric, after) for metric in METRICS if before[metric.name].value != after[metric.name].value
     ]
     if changes:
-        record_event(events.TARGETS_SET, row, by=by, event_kind=", ".join(changes))
+        record_event(events.TARGETS_SET, row, by=by, what=", ".join(changes))
     return after
 
 

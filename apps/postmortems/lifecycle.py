@@ -81,7 +81,7 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
         by=by,
         incident=postmortem.incident_id,
         number=wording.number,
-        event_kind=changed_titles,
+        what=changed_titles,
     )
     return wording
 

@@ -20,7 +20,7 @@ from tests.timeline.forging import get_noted_kind
 
 def record_note(by: Person, what: str) -> Event:
     """Record a free-text audit event."""
-    return record_event(get_noted_kind(), by.organisation, by=by, event_kind=what)
+    return record_event(get_noted_kind(), by.organisation, by=by, what=what)
 
 
 def test_admin_erases_person_after_confirming_email(ada: Person, sam: Person) -> None:

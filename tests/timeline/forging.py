@@ -24,7 +24,7 @@ def record_events(organisation: Any, count: int, prefix: str = "line") -> None:
     """Record `count` events, each in a separate transaction."""
     for number in range(count):
         with transaction.atomic():
-            record_event(get_noted_kind(), organisation, by=SYSTEM, event_kind=f"{prefix} {number}")
+            record_event(get_noted_kind(), organisation, by=SYSTEM, what=f"{prefix} {number}")
 
 
 def get_latest_event(organisation: Any) -> Event:

@@ -27,10 +27,10 @@ def erased_person(audited_org: Organisation) -> Person:
     """An erased person who was the actor of one event and named in another."""
     person = PersonFactory(organisation=audited_org, name="Ida Noddack", email="ida@noddack.example")
     with transaction.atomic():
-        record_event(forging.get_noted_kind(), audited_org, by=person, event_kind="a first line")
+        record_event(forging.get_noted_kind(), audited_org, by=person, what="a first line")
     with transaction.atomic():
         record_event(
-            forging.get_noted_kind(), audited_org, by=SYSTEM, event_kind="thanks,\nIDA  Noddack: ida@noddack.example."
+            forging.get_noted_kind(), audited_org, by=SYSTEM, what="thanks,\nIDA  Noddack: ida@noddack.example."
         )
     write_due_anchors()
     erasure.erase(person, by=SYSTEM)

@@ -19,13 +19,13 @@ from tests.timeline.forging import get_noted_kind
 
 def test_recording_outside_a_transaction_raises(team: Organisation) -> None:
     with pytest.raises(RuntimeError):
-        record_event(get_noted_kind(), team, by=SYSTEM, event_kind="x")
+        record_event(get_noted_kind(), team, by=SYSTEM, what="x")
 
 
 def test_rolled_back_transaction_leaves_no_event(team: Organisation) -> None:
     initial_count = Event.objects.count()
     with pytest.raises(ZeroDivisionError), transaction.atomic():
-        record_event(get_noted_kind(), team, by=SYSTEM, event_kind="x")
+        record_event(get_noted_kind(), team, by=SYSTEM, what="x")
         raise ZeroDivisionError
     assert Event.objects.count() == initial_count
 
@@ -34,7 +34,7 @@ def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisat
     def write(number: int) -> None:
         try:
             with transaction.atomic():
-                record_event(get_noted_kind(), team, by=SYSTEM, event_kind=number)
+                record_event(get_noted_kind(), team, by=SYSTEM, what=number)
                 if number % 7 == 0:
                     raise ZeroDivisionError
         except ZeroDivisionError:
@@ -72,7 +72,7 @@ def test_audit_log_cannot_be_truncated(team: Organisation) -> None:
 def test_verify_reports_the_tampered_event(team: Organisation, capsys: Any) -> None:
     for number in range(5):
         with transaction.atomic():
-            record_event(get_noted_kind(), team, by=SYSTEM, event_kind=number)
+            record_event(get_noted_kind(), team, by=SYSTEM, what=number)
     call_command("audit", "verify")
     tampered_event = Event.objects.filter(organisation=team).order_by("seq")[2]
     with connection.cursor() as cursor:
@@ -90,7 +90,7 @@ def test_arbitrary_text_can_be_recorded_and_verified(team: Organisation, texts: 
     for text in texts:
         with transaction.atomic():
             event = record_event(
-                get_noted_kind(), team, by=SYSTEM, event_kind=text, number=float("nan"), nested={"a\x00": [text]}
+                get_noted_kind(), team, by=SYSTEM, what=text, number=float("nan"), nested={"a\x00": [text]}
             )
         event.refresh_from_db()
         assert event.seq

@@ -54,7 +54,7 @@ def write_events(teams: list[Organisation], writer_id: int) -> int:
         try:
             with transaction.atomic():
                 for team in teams:
-                    record_event(get_noted_kind(), team, by=SYSTEM, event_kind=f"{writer_id}.{number}")
+                    record_event(get_noted_kind(), team, by=SYSTEM, what=f"{writer_id}.{number}")
                 if number % 5 == 4:
                     raise ForcedRollbackError
             committed += 1
@@ -116,7 +116,7 @@ def test_audit_log_stays_valid_under_concurrent_tampering_and_writes(
     @transaction.atomic
     def forge() -> None:
         """Insert an event that supplies its own sequence number and hash."""
-        event = record_event(get_noted_kind(), team, by=SYSTEM, event_kind="first")
+        event = record_event(get_noted_kind(), team, by=SYSTEM, what="first")
         Event.objects.create(
             organisation=team,
             kind="test.noted",
