@@ -24,8 +24,8 @@ class AccountsConfig(AppConfig):
         from apps.timeline.live import stream
 
         # Live pages: every open stream revalidates its session or token every two seconds.
-        stream.CREDENTIAL_VALIDATORS[sessions.SESSION_CREDENTIAL] = sessions.filter_valid_sessions
-        stream.CREDENTIAL_VALIDATORS[sessions.TOKEN_CREDENTIAL] = sessions.filter_valid_tokens
+        stream.register_credential_validator(sessions.SESSION_CREDENTIAL, sessions.filter_valid_sessions)
+        stream.register_credential_validator(sessions.TOKEN_CREDENTIAL, sessions.filter_valid_tokens)
 
         # Pickers: searchable choices for form fields.
         register_picker(

@@ -86,19 +86,19 @@ class CommunicationsConfig(AppConfig):
         from apps.incidents.next_step import register_due_item_provider, register_reminder_provider
         from apps.timeline.live import stream
 
-        stream.register(
+        stream.register_topic(
             live.NEWEST_FIRST,
             concerns=live.is_affected_by,
             render=live.render_newest_first,
             needs_refresh=live.is_ongoing,
         )
-        stream.register(
+        stream.register_topic(
             live.OLDEST_FIRST,
             concerns=live.is_affected_by,
             render=live.render_oldest_first,
             needs_refresh=live.is_ongoing,
         )
-        stream.CREDENTIAL_VALIDATORS[live.LINK_ADMISSION] = shared_links.filter_active_ids
+        stream.register_credential_validator(live.LINK_ADMISSION, shared_links.filter_active_ids)
 
         register_profile_section("communications/_reached.html", reachability.get_person_context)
         register_profile_section("communications/_chat_accounts.html", accounts.get_profile_context)

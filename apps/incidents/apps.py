@@ -17,29 +17,33 @@ class IncidentsConfig(AppConfig):
         from apps.timeline.live import stream
 
         # Live pages: re-rendered when an event concerns a page that is open.
-        stream.register(
+        stream.register_topic(
             "now",
             concerns=live.affects_overview,
             render=live.render_overview,
             needs_refresh=lambda key: True,
             render_changes=live.render_overview_changes,
         )
-        stream.register("incident", concerns=live.affects_incident, render=live.render_incident_newest_first)
-        stream.register(
+        stream.register_topic("incident", concerns=live.affects_incident, render=live.render_incident_newest_first)
+        stream.register_topic(
             "incident-oldest-first", concerns=live.affects_incident, render=live.render_incident_oldest_first
         )
 
         # REST API streams: one item per event of the incident.
         internal_topic, stakeholder_topic = streams.ITEM_TOPICS[streams.INTERNAL], streams.ITEM_TOPICS[streams.EXTERNAL]
         shared_topic, public_topic = streams.ANONYMOUS_ITEM_TOPICS
-        stream.register(internal_topic, concerns=streams.is_incident_event, serialize_event=streams.serialize_event)
-        stream.register(
+        stream.register_topic(
+            internal_topic, concerns=streams.is_incident_event, serialize_event=streams.serialize_event
+        )
+        stream.register_topic(
             stakeholder_topic, concerns=streams.is_stakeholder_event, serialize_event=streams.serialize_event
         )
-        stream.register(
+        stream.register_topic(
             shared_topic, concerns=streams.is_stakeholder_event, serialize_event=streams.serialize_public_event
         )
-        stream.register(public_topic, concerns=streams.is_public_event, serialize_event=streams.serialize_public_event)
+        stream.register_topic(
+            public_topic, concerns=streams.is_public_event, serialize_event=streams.serialize_public_event
+        )
 
         # Audit log: the permission check for readers.
         entries.register_read_check(permissions.may_read_audit_log)

@@ -119,4 +119,4 @@ class RollbacksConfig(AppConfig):
         register_erasure_blocker(hooks.get_erasure_blocker)
         live_sync.register_cause_resolver(hooks.find_release_cause)
         gate.register_check(hooks.check_forward_fix_in_progress)
-        stream.register("rollback", concerns=run_page.is_relevant_event, render=run_page.render_fragments)
+        stream.register_topic("rollback", concerns=run_page.is_relevant_event, render=run_page.render_fragments)

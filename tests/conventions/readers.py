@@ -17,6 +17,14 @@ SEARCH_METHODS = {"search", "finditer", "findall", "sub", "subn", "split"}
 # Parameter names for input written by people or other systems, in functions that only return a result. A playbook's
 # `content` goes through the parser, which is included.
 TEXT_PARAMETER_NAMES = {"text", "data", "raw", "markdown", "script", "query", "template", "line", "body"}
+# Parsers whose parameter has another name.
+OTHER_TEXT_FUNCTIONS = {
+    "apps.accounts.bulk_import.table.decode_content",
+    "apps.providers.adapters.gitlab.outcomes.build_already_applied",
+    "apps.providers.adapters.neon.outcomes.already_done",
+    "rollback_portal.sdk.account_identity.account.normalise_url",
+    "rollback_portal.sdk.network.egress_policy.parse_policy",
+}
 
 
 @dataclass(frozen=True)
@@ -57,7 +65,7 @@ def find_text_functions() -> Iterator[Reader]:
             if (
                 isinstance(node, ast.FunctionDef)
                 and not node.name.startswith("_")
-                and (kind := _get_text_argument_type(node))
+                and (kind := _get_text_argument_type(_to_module_name(name), node))
             ):
                 function = getattr(importlib.import_module(_to_module_name(name)), node.name)
                 yield Reader(
@@ -79,11 +87,13 @@ def _wrap_bytes_function(function: Any) -> Callable[[str], Any]:
     return lambda text: function(text.encode())
 
 
-def _get_text_argument_type(node: ast.FunctionDef) -> str:
+def _get_text_argument_type(module: str, node: ast.FunctionDef) -> str:
     """Return "str" or "bytes" if the function's only required argument is text, otherwise ""."""
     parameters = [*node.args.posonlyargs, *node.args.args]
     required = parameters[: len(parameters) - len(node.args.defaults)]
-    if len(required) != 1 or required[0].arg not in TEXT_PARAMETER_NAMES or None in node.args.kw_defaults:
+    if len(required) != 1 or None in node.args.kw_defaults:
+        return ""
+    if required[0].arg not in TEXT_PARAMETER_NAMES and f"{module}.{node.name}" not in OTHER_TEXT_FUNCTIONS:
         return ""
     kind = ast.unparse(required[0].annotation) if required[0].annotation else ""
     return "str" if "str" in kind else "bytes" if "bytes" in kind else ""

@@ -5,9 +5,8 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
-from tests.conventions.sources import ROOT, list_nodes, parse_modules
+from tests.conventions.sources import ROOT, get_relative_path, list_nodes, parse_modules
 
 DEPRECATED_TERMS_RE = re.compile(
     r"\b(must\s+agree|ways?\s+back|ways?\s+out|go(?:es|ing)?\s+forward|(?<!data-)airlock|whoever|put\s+right|not\s+well"
@@ -26,14 +25,10 @@ def iter_user_facing_text() -> Iterator[tuple[str, str]]:
     for path in sorted((ROOT / "templates").rglob("*")):
         if path.suffix in {".html", ".txt"}:
             text = COMMENT_OR_VARIABLE_RE.sub(" ", path.read_text())
-            yield _relative_path(path), TAG_RE.sub(lambda tag: " ".join(QUOTED_TEXT_RE.findall(tag[1])), text)
+            yield get_relative_path(path), TAG_RE.sub(lambda tag: " ".join(QUOTED_TEXT_RE.findall(tag[1])), text)
     for name, tree in parse_modules().items():
-        if name.startswith("apps/") and not EXCLUDED_PATHS_RE.search(name):
+        if name.startswith(("apps/", "rollback_portal/sdk/")) and not EXCLUDED_PATHS_RE.search(name):
             yield from ((f"{name}:{line}", text) for line, text in _iter_message_literals(tree))
-
-
-def _relative_path(path: Path) -> str:
-    return path.relative_to(ROOT).as_posix()
 
 
 def _iter_message_literals(tree: ast.Module) -> Iterator[tuple[int, str]]:
@@ -44,6 +39,12 @@ def _iter_message_literals(tree: ast.Module) -> Iterator[tuple[int, str]]:
             continue
         if isinstance(node.value, str) and " " in node.value.strip():
             yield node.lineno, node.value
+
+
+def test_templates_apps_and_sdk_are_scanned() -> None:
+    locations = [location for location, _ in iter_user_facing_text()]
+    for prefix in ("templates/", "apps/rollbacks/", "apps/providers/adapters/", "rollback_portal/sdk/"):
+        assert any(location.startswith(prefix) for location in locations), prefix
 
 
 def test_user_facing_text_has_no_deprecated_terms() -> None:

@@ -113,7 +113,7 @@ def _iter_env_var_names(tree: ast.Module) -> Iterator[str]:
     for node in list_nodes(tree):
         name_args: list[ast.expr] = []
         if isinstance(node, ast.Call) and node.args:
-            if re.fullmatch(r"(os\.environ|env)\.(get|setdefault|text|flag|words|required|one_of)", get_callee(node)):
+            if re.fullmatch(r"(os\.environ|env)\.(get|get_\w+|setdefault)", get_callee(node)):
                 name_args = node.args[:1]
         elif isinstance(node, ast.Subscript) and ast.unparse(node.value) == "os.environ":
             name_args = [node.slice]

@@ -16,6 +16,7 @@ PARTIAL_RE = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">
 
 def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: Any) -> None:
     keys = {"now": scenario.organisation.pk, "rollback": scenario.propose().pk}
+    assert {"incident", *keys} <= set(stream.RENDERERS)
     violations = []
     for name, renderer in stream.RENDERERS.items():
         if renderer.render is None:

@@ -32,13 +32,15 @@ SAMPLE_SIZE = 5
 def test_regexes_run_in_linear_time() -> None:
     text_readers = list(readers.find_patterns())
     assert len(text_readers) > 200
+    assert any(reader.name.startswith("rollback_portal.sdk.") for reader in text_readers)
     assert _find_slow_readers(text_readers, FRAGMENTS) == []
 
 
 @pytest.mark.django_db
 def test_text_functions_run_in_linear_time() -> None:
     text_readers = list(readers.find_text_functions())
-    assert len(text_readers) > 30
+    assert len(text_readers) > 80
+    assert {reader.name for reader in text_readers} >= readers.OTHER_TEXT_FUNCTIONS
     assert _find_slow_readers(text_readers, FRAGMENTS[:SAMPLE_SIZE], SHORT_LENGTH // 2) == []
 
 

@@ -1,34 +1,88 @@
-"""Cross-app callbacks are registered only in the `ready()` of the app that provides them."""
+"""Registration hooks are named `register_*`, called only from an app's `apps.py`, and listed in docs/index.md."""
 
 from __future__ import annotations
 
 import ast
 import re
 
-from tests.conventions.sources import get_callee, list_nodes, parse_modules
-
-# Matches the calls that register a callback with a lower-level app.
-REGISTRATION_CALL_RE = re.compile(
-    r"(.*\.)?(when_decided|readable_if|measure_with|keep_open|add_to_profile|offer_[a-z_]+|(plans|procedures)_come_from)"
-    r"|(every|worker\.every|stream\.register|chart\.mark|held_runs\.offer|event_recorded\.connect|hook_received\.connect)"
+from tests.conventions.sources import (
+    find_code_spans,
+    get_callee,
+    get_section,
+    list_nodes,
+    parse_modules,
+    parse_table_rows,
+    read_document,
 )
-IGNORED_CALLS = {"upkeep.offer_again"}
+
+APP_CONFIG_RE = re.compile(r"(apps/\w+|rollback_portal)/apps\.py")
+HOOK_PREFIX = "register_"
+# Functions with the prefix that do not register a callback for another app.
+NOT_HOOKS = {
+    "register_deployment": "stores a deployment",
+    "register_device": "stores a push subscription",
+    "register_event_kind": "declares a constant in an app's events.py",
+    "register_keys": "compares the local keys with the stored ones",
+    "register_method": "declares a route of the Slack simulator",
+    "register_releases": "stores the demo's deployments",
+}
+SIGNAL_CONNECT_CALLS = {"event_recorded.connect", "hook_received.connect"}
+OTHER_STARTUP_CALLS = {"gc.enable", "gc.freeze", "retention.get_retention_days"}
 
 
-def test_every_callback_is_registered_in_ready() -> None:
+def find_prefixed_functions() -> list[tuple[str, str]]:
+    """Return (function name, module path) for every module-level function named `register_*`."""
+    return [
+        (node.name, path)
+        for path, tree in parse_modules().items()
+        for node in tree.body
+        if isinstance(node, ast.FunctionDef) and node.name.startswith(HOOK_PREFIX)
+    ]
+
+
+def find_hooks() -> list[tuple[str, str]]:
+    return [(name, path) for name, path in find_prefixed_functions() if name not in NOT_HOOKS]
+
+
+def test_exempt_functions_exist() -> None:
+    assert set(NOT_HOOKS) <= {name for name, _ in find_prefixed_functions()}
+
+
+def test_hooks_are_called_only_from_app_configs() -> None:
+    expected_calls = {name for name, _ in find_hooks()} | SIGNAL_CONNECT_CALLS
     calls = [
-        (name, node.lineno, get_callee(node))
-        for name, tree in parse_modules().items()
+        (path, node.lineno, name)
+        for path, tree in parse_modules().items()
         for node in list_nodes(tree)
         if isinstance(node, ast.Call)
+        for name in {get_callee(node), get_callee(node).rpartition(".")[2]} & expected_calls
     ]
-    registrations = [
-        call_site
-        for call_site in calls
-        if REGISTRATION_CALL_RE.fullmatch(call_site[2]) and call_site[2] not in IGNORED_CALLS
+    assert {name for _, _, name in calls} == expected_calls, "Remove the hook that no app calls."
+    misplaced = [f"{path}:{line} {name}" for path, line, name in calls if not APP_CONFIG_RE.fullmatch(path)]
+    assert misplaced == [], "Move the call to ready() in the app's apps.py."
+
+
+def test_app_configs_register_only_through_hooks() -> None:
+    """Catches a hook without the prefix, and a direct write to another app's registry."""
+    app_configs = {path: tree for path, tree in parse_modules().items() if APP_CONFIG_RE.fullmatch(path)}
+    assert len(app_configs) > 10
+    violations = [
+        f"{path}:{node.lineno} {ast.unparse(node)}"
+        for path, tree in app_configs.items()
+        for node in list_nodes(tree)
+        if (isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and not _is_allowed_call(node.value))
+        or (isinstance(node, ast.Subscript | ast.Attribute) and isinstance(node.ctx, ast.Store))
     ]
-    assert len([call_site for call_site in registrations if call_site[0].endswith("/apps.py")]) > 40, (
-        "The pattern above finds them no more."
-    )
-    misplaced = [f"{name}:{line} {call}" for name, line, call in registrations if not name.endswith("/apps.py")]
-    assert misplaced == [], "Move it to ready() in the app's apps.py, where everybody looks for what calls back."
+    assert violations == [], "Register through a function named register_*."
+
+
+def _is_allowed_call(call: ast.Call) -> bool:
+    callee = get_callee(call)
+    is_hook = callee.rpartition(".")[2].lstrip("_").startswith(HOOK_PREFIX)
+    return is_hook or callee in SIGNAL_CONNECT_CALLS | OTHER_STARTUP_CALLS
+
+
+def test_index_lists_every_hook_with_its_module() -> None:
+    rows = parse_table_rows(get_section(read_document("index.md"), "Registration hooks"))
+    documented = [(name, find_code_spans(cells[1])[0]) for cells in rows for name in find_code_spans(cells[0])]
+    assert sorted(documented) == sorted(find_hooks())

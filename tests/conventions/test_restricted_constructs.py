@@ -11,9 +11,9 @@ from tests.conventions.sources import format_locations, get_callee, list_nodes, 
 
 # Each transition table has one function next to it that assigns the state.
 STATE_TRANSITION_MODULES = {
-    "apps/approvals/requests/handlers.py": "close() gives a question its final state",
+    "apps/approvals/requests/handlers.py": "close() sets the final state of an approval request",
     "apps/checklists/states.py": "move()",
-    "apps/communications/notifications/delivery.py": "the claim of a message and what became of it",
+    "apps/communications/notifications/delivery.py": "claims a message and stores the delivery result",
     "apps/drills/states.py": "move()",
     "apps/incidents/states.py": "move()",
     "apps/playbooks/states.py": "move()",
@@ -30,9 +30,9 @@ RAW_HTML_MODULES = {
 LOCAL_IMPORT_MODULES = {
     "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after the set-up",
-    "rollback_portal/command.py": "a command loads no more than it needs, and answers at once",
+    "rollback_portal/command.py": "lazy imports keep command start-up fast",
     "rollback_portal/request_handling.py": "models can be imported only after the set-up",
-    "rollback_portal/management/commands/prepare.py": "the demo is never loaded where it is not asked for",
+    "rollback_portal/management/commands/prepare.py": "the demo is loaded only on request",
 }
 
 
@@ -108,25 +108,21 @@ RESTRICTIONS = [
     pytest.param(
         find_state_assignments,
         STATE_TRANSITION_MODULES,
-        id="a state is assigned by the function beside its table of moves",
+        id="state assignments",
     ),
-    pytest.param(find_event_writes, {"apps/timeline/audit_log.py": "record()"}, id="the record has one writer"),
+    pytest.param(find_event_writes, {"apps/timeline/audit_log.py": "record_event()"}, id="audit log writes"),
     pytest.param(
         find_http_imports,
         {
-            "rollback_portal/sdk/http_client.py": "the one HTTP module",
-            "rollback_portal/sdk/network/proxy.py": "the tunnel below it, through a company's proxy",
-            "rollback_portal/client/api_client.py": (
-                "the command line calls a portal, from where nothing else is installed"
-            ),
+            "rollback_portal/sdk/http_client.py": "the HTTP client of all adapters",
+            "rollback_portal/sdk/network/proxy.py": "its tunnel through a corporate proxy",
+            "rollback_portal/client/api_client.py": ("the command-line client, which needs only the standard library"),
         },
-        id="the outside is called in one place",
+        id="HTTP client imports",
     ),
-    pytest.param(
-        find_streaming_responses, {"apps/timeline/live/stream.py": "the hub"}, id="streams are built in one place"
-    ),
-    pytest.param(find_mark_safe_calls, RAW_HTML_MODULES, id="raw HTML is written in few places"),
-    pytest.param(find_local_imports, LOCAL_IMPORT_MODULES, id="imports stand at the top"),
+    pytest.param(find_streaming_responses, {"apps/timeline/live/stream.py": "the hub"}, id="streaming responses"),
+    pytest.param(find_mark_safe_calls, RAW_HTML_MODULES, id="raw HTML"),
+    pytest.param(find_local_imports, LOCAL_IMPORT_MODULES, id="function-level imports"),
 ]
 
 
@@ -141,4 +137,4 @@ def test_restricted_construct_is_used_only_in_allowed_modules(
     }
     violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
     assert violations == []
-    assert set(allowed) == set(usages), "A door that is no longer used must be taken off the list."
+    assert set(allowed) == set(usages), "Remove the unused entry from the allowlist."

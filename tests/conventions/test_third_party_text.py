@@ -30,9 +30,9 @@ def test_no_file_contains_third_party_text() -> None:
     hashes = set((ROOT / "tests/conventions/third_party_hashes.txt").read_text().split())
     assert hashes
     copied = {
-        name: found
+        name: copied_phrases
         for name, text in iter_text_files()
-        if not name.startswith(RELEASED_SNAPSHOTS) and (found := matches(text, hashes))
+        if not name.startswith(RELEASED_SNAPSHOTS) and (copied_phrases := matches(text, hashes))
     }
     assert copied == {}
 

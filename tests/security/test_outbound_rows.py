@@ -264,7 +264,7 @@ GUARDED_MODULES = {
     PROXY_MODULE,
     RACE_MODULE,
     f"{MAIL_PACKAGE}provider.py",
-    f"{MAIL_PACKAGE}sending.py",
+    f"{MAIL_PACKAGE}delivery.py",
     f"{MAIL_PACKAGE}session.py",
 }
 
@@ -283,15 +283,16 @@ def test_row_42_only_guarded_modules_open_connections() -> None:
         and any(f"{module_name}.".startswith(f"{library}.") for library in NETWORK_LIBRARIES)
     }
     assert violations == set()
+    assert set(provider_modules) >= GUARDED_MODULES
     psycopg_modules = {name for name, tree in provider_modules.items() if "psycopg.connect(" in ast.unparse(tree)}
     assert psycopg_modules == {SQL_MODULE}
     assert "egress_policy.resolve(" in ast.unparse(provider_modules[SQL_MODULE])
-    assert set(re.findall(r"socket\.\w+", ast.unparse(provider_modules[SOCKETPAIR_MODULE]))) == {
+    assert set(re.findall(r"\bsocket\.\w+", ast.unparse(provider_modules[SOCKETPAIR_MODULE]))) == {
         "socket.socketpair",
         "socket.socket",
     }
     socket_mode_source = ast.unparse(provider_modules[SOCKET_MODE_MODULE])
-    assert "dial(self.url" in socket_mode_source
+    assert "open_websocket_socket(self.url" in socket_mode_source
     assert not [
         symbol
         for symbol in ("SocketModeClient", "create_connection", "super().connect", "WebClient")

@@ -79,7 +79,7 @@ def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:
         if "/simulator/" not in name  # simulators have no database
         for node in list_nodes(tree)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in query_methods
-        for argument in [*node.args, *(keyword.value for keyword in node.keywords if keyword.arg is None)]
+        for argument in [*node.args, *(keyword for keyword in node.keywords if keyword.arg is None)]
         if any(
             snippet in ast.unparse(argument)
             for snippet in ("request.GET.dict", "request.POST.dict", "**request", "model_dump(")

@@ -35,8 +35,8 @@ def topic(transactional_db: None) -> Iterator[stream.Topic]:
         count = Event.objects.filter(organisation=organisation, kind="test.said").count()
         return f"<p>{count}\r\nfor {audience}</p>"
 
-    stream.register("test", concerns=lambda event, key: event.kind == "test.said", render=render)
-    stream.register(
+    stream.register_topic("test", concerns=lambda event, key: event.kind == "test.said", render=render)
+    stream.register_topic(
         "test-items", concerns=lambda event, key: event.kind == "test.said", serialize_event=lambda event: event.text
     )
     new_topic = stream.Topic(organisation.pk, "test", "key", "inside")
@@ -139,7 +139,7 @@ def test_time_dependent_topic_is_rerendered_for_all_viewers(
     monkeypatch.setattr(hub, "FALLBACK_POLL_SECONDS", 0.1)
     default_renderer = stream.RENDERERS["test"]
     renderings = iter(range(100))
-    stream.register(
+    stream.register_topic(
         "test",
         concerns=default_renderer.concerns,
         render=lambda *_: f"<p>{next(renderings)}</p>",

@@ -112,13 +112,12 @@ def request_approval(
     now = database_now()
     slot_roles = expand_slots(rule)
     request_id = new_id()
-    url = url or reverse("approvals:question", args=[request_id])
     approval_request = Question.objects.create(
         id=request_id,
         organisation=organisation,
         kind=kind,
         title=title,
-        url=url,
+        url=url or reverse("approvals:question", args=[request_id]),
         subject_kind=subject._meta.model_name or "",
         subject_id=str(subject.pk),
         incident_id=getattr(incident, "pk", incident),
@@ -140,16 +139,7 @@ def request_approval(
         decided_at=None if slot_roles or waits else now,
     )
     _create_slots(approval_request, slot_roles, now)
-    approvers_text = f"({describe_requirement(rule, get_role_names(organisation.pk))})"
-    record_event(
-        events.APPROVAL_REQUESTED,
-        approval_request,
-        by=by or requester,
-        incident=incident,
-        title=title,
-        who=approvers_text,
-        url=url,
-    )
+    _record_requested_event(approval_request, by=by or requester, incident=incident)
     _schedule_follow_ups(approval_request, now, ladder if slot_roles else (), told_after, told_within_minutes)
     return approval_request
 
@@ -180,6 +170,19 @@ def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]
             else None,
         )
         for position, (roles, substitute_ids) in enumerate(zip(slot_roles, substitutes_per_slot, strict=True), start=1)
+    )
+
+
+def _record_requested_event(approval_request: Question, *, by: Any, incident: Any) -> None:
+    requirement = describe_requirement(approval_request.rule, get_role_names(approval_request.organisation_id))
+    record_event(
+        events.APPROVAL_REQUESTED,
+        approval_request,
+        by=by,
+        incident=incident,
+        title=approval_request.title,
+        who=f"({requirement})",
+        url=approval_request.url,
     )
 
 

@@ -112,24 +112,7 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
         plan_step(proposal_input.environment, step, position, values, readings)
         for position, step in enumerate(proposal_input.definition.steps, start=1)
     ]
-    for reading in readings if proposal_input.is_dry_run else ():
-        reading.skip_reason = get_query_denial_reason(
-            proposal_input.environment, reading.provider, reading.call, by=proposal_input.requester
-        )
-    if not proposal_input.is_dry_run:
-        require_available_target(
-            proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind), steps
-        )
-    findings = [
-        *list_target_warnings(
-            proposal_input.environment,
-            proposal_input.target,
-            str(proposal_input.definition.kind),
-            proposal_input.reason,
-        ),
-        *observe_all(readings),
-    ]
-    _require_feasible(readings)
+    findings = _check_providers(proposal_input, steps, readings)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     for warning in skipped_check_warnings(proposal_input.environment, skipped_checks, moves_traffic=moves_traffic):
         findings.append({"level": "warning", "text": warning})
@@ -158,9 +141,8 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
         "approvals": policy_decision.as_plan(),
         "losses": losses,
         "confirm": confirm,
-        **(
-            {"production": {"excused_by": policy_decision.waiving_rule_id}} if in_production else {}
-        ),  # enforced by Postgres
+        # Enforced by Postgres.
+        **({"production": {"excused_by": policy_decision.waiving_rule_id}} if in_production else {}),
         "steps": steps,
         "stays": _list_unreverted(proposal_input, reverted, readings, schema_verdict),
         **({"schema": schema_verdict.as_json()} if migrations_since else {}),
@@ -171,6 +153,24 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
     return PlanDraft(
         to_canonical_json(document), policy_decision, losses, confirm, steps, findings, _group_observations(readings)
     )
+
+
+def _check_providers(
+    proposal_input: ProposalInput, steps: Sequence[Mapping[str, Any]], readings: Sequence[PartReading]
+) -> list[Mapping[str, str]]:
+    """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
+    environment, target, kind = proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind)
+    if proposal_input.is_dry_run:
+        for reading in readings:
+            reading.skip_reason = get_query_denial_reason(
+                environment, reading.provider, reading.call, by=proposal_input.requester
+            )
+    else:
+        require_available_target(environment, target, kind, steps)
+    target_warnings = list_target_warnings(environment, target, kind, proposal_input.reason)
+    findings: list[Mapping[str, str]] = [*target_warnings, *observe_all(readings)]
+    _require_feasible(readings)
+    return findings
 
 
 def _group_observations(readings: Sequence[PartReading]) -> dict[int, list[tuple[str, Observation]]]:

@@ -79,7 +79,6 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     health = build_chart(rollback.incident, suspect, now)
     active_toggles = list_active_toggles(rollback, plan, steps)
     changes_release, traffic_steps = makes_target_live(rollback), _list_traffic_steps(steps, plan)
-    keeps_release = not changes_release and not any(_can_change_release(spec) for spec in plan["steps"])
     freezes, worker_count = _list_freezes(rollback), count_live_workers()
     frozen_steps = (
         [] if rollback.state in FINAL_STATES else list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
@@ -126,14 +125,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "ways": list_alternatives(
             rollback, plan, health, estimate_duration(steps), recovery_at, changes_release=changes_release
         ),
-        "release_stays": keeps_release,
-        "source": {
-            **formatting.build_version_box(
-                rollback.previous,
-                _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release),
-            ),
-            **(_build_error_note(health) if rollback.approved_at is None else {}),
-        },
+        **_build_source_context(rollback, plan, health, changes_release=changes_release),
         "healthy_at": recovery_at,
         **_build_rto_context(rollback, now),
     }
@@ -160,6 +152,21 @@ def _build_plan_context(
             {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
         ],
         "stale": rollback.state == "awaiting_approval" and rollback.is_stale_in(rollback.environment),
+    }
+
+
+def _build_source_context(
+    rollback: Rollback, plan: Mapping[str, Any], health: ChartData, *, changes_release: bool
+) -> dict[str, Any]:
+    """Return the context for the release that was live when the rollback was planned."""
+    keeps_release = not changes_release and not any(_can_change_release(spec) for spec in plan["steps"])
+    label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
+    return {
+        "release_stays": keeps_release,
+        "source": {
+            **formatting.build_version_box(rollback.previous, label),
+            **(_build_error_note(health) if rollback.approved_at is None else {}),
+        },
     }
 
 

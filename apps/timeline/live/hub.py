@@ -46,9 +46,15 @@ CREDENTIAL_CHECK_SECONDS = 2.0
 # Event kind prefixes that trigger a new permission check for every viewer.
 ACCESS_EVENT_PREFIXES = ("person.", "role.", "token.", "link.", "grant.", "group.")
 
-# Credential kind (session, token) → function that returns the keys that are still valid. All viewers of a process are
-# checked in one query. Apps register their validators in ready().
-CREDENTIAL_VALIDATORS: dict[str, Callable[[set[str]], set[str]]] = {}
+_credential_validators: dict[str, Callable[[set[str]], set[str]]] = {}
+
+
+def register_credential_validator(kind: str, filter_valid: Callable[[set[str]], set[str]]) -> None:
+    """Register the function that returns which credentials of `kind` (session, token, link) are still valid.
+
+    It receives the keys of all viewers in the process, so that one query checks them. Call from an app's `ready()`.
+    """
+    _credential_validators[kind] = filter_valid
 
 
 @dataclass
@@ -206,7 +212,7 @@ class Hub:
         while True:
             await asyncio.sleep(CREDENTIAL_CHECK_SECONDS)
             try:
-                for kind, filter_valid in CREDENTIAL_VALIDATORS.items():
+                for kind, filter_valid in _credential_validators.items():
                     all_viewers = [viewer for viewers in self.viewers.values() for viewer in viewers]
                     viewers_of_kind = [viewer for viewer in all_viewers if viewer.credential.kind == kind]
                     keys = {viewer.credential.key for viewer in viewers_of_kind}

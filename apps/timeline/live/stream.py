@@ -16,12 +16,11 @@ from django.db import connections
 from django.http import HttpRequest, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from apps.timeline.live.hub import CREDENTIAL_VALIDATORS, StreamCredential, Viewer, get_hub
-from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, get_latest_seq, register
+from apps.timeline.live.hub import StreamCredential, Viewer, get_hub, register_credential_validator
+from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, get_latest_seq, register_topic
 from apps.timeline.models import Event
 
 __all__ = [
-    "CREDENTIAL_VALIDATORS",
     "EVENT_PAGE_SIZE",
     "RENDERERS",
     "StreamCredential",
@@ -32,7 +31,8 @@ __all__ = [
     "format_frame",
     "get_latest_seq",
     "get_resume_seq",
-    "register",
+    "register_credential_validator",
+    "register_topic",
 ]
 
 HEARTBEAT_SECONDS = 4.0

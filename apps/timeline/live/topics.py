@@ -37,7 +37,7 @@ class Renderer:
 RENDERERS: dict[str, Renderer] = {}
 
 
-def register(
+def register_topic(
     name: str,
     *,
     concerns: Callable[[Event, str], bool],

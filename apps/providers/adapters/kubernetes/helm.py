@@ -15,10 +15,8 @@ from apps.providers.adapters.kubernetes import (
     helm_deletions,
     helm_gitops,
     helm_records,
-    images,
     manifests,
     outcomes,
-    releases,
     revisions,
     rollout,
     stale_pods,
@@ -27,9 +25,15 @@ from apps.providers.adapters.kubernetes import (
 from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import DELETES, ROLLBACK, UNDO_DELETES
 from apps.providers.adapters.kubernetes.helm_records import DEPLOYED, FAILED, PENDING, SUPERSEDED, HelmRevision
+from apps.providers.adapters.kubernetes.helm_releases import (
+    find_deployed,
+    get_running_image,
+    get_stable_reference,
+    list_objects,
+    list_workload_refs,
+)
 from apps.providers.adapters.kubernetes.rollback import RECONCILE_DELAY_SECONDS
 from apps.providers.adapters.kubernetes.workloads import STATEFUL_SET, WorkloadRef, get_workload_ref
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -50,90 +54,6 @@ ROLLBACK_HOOKS = ("pre-rollback", "post-rollback")
 ObjectOperation = tuple[Callable[[manifests.Resource], Outcome | None], manifests.Resource]
 
 
-def deployments(access: ConnectionConfig) -> HostedDeployments:
-    """List Helm's revisions, latest first, deduplicated by content. Raises ProviderError."""
-    history = helm_records.list_revisions(access, get_workload_ref(access))
-    first_by_fingerprint = {
-        revision.fingerprint: revision for revision in history
-    }  # latest first, so the oldest duplicate wins
-    version_labels = images.build_version_labels(
-        (str(revision.number), revision.version) for revision in sorted(first_by_fingerprint.values(), key=_get_number)
-    )
-    releases = [
-        _build_hosted_deployment(revision, history, version_labels) for revision in first_by_fingerprint.values()
-    ]
-    return HostedDeployments(
-        tuple(sorted(releases, key=lambda release: int(release.reference), reverse=True)), is_complete=True
-    )
-
-
-def live(access: ConnectionConfig) -> LiveRelease:
-    """Return the live revision: the deployed one, unless the workload runs another image. Raises ProviderError."""
-    ref = get_workload_ref(access)
-    history = helm_records.list_revisions(access, ref)
-    deployed = _find_deployed(history)
-    if deployed is None:
-        return LiveRelease("", f"Helm's records: no revision of {ref.name} is deployed")
-    latest = history[0]
-    incomplete = latest.status == FAILED or latest.status.startswith("pending")
-    desired = latest if incomplete and latest.fingerprint != deployed.fingerprint else deployed
-    pending_reference = "" if desired is deployed else _get_stable_reference(desired, history)
-    reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
-    running_image, serving_image, workload_reason = _rollout_of(access, ref, deployed)
-    if workload_reason and (
-        stuck := next((release for release in (desired, *history) if release.image == running_image), None)
-    ):
-        older = (release for release in (deployed, *history) if release.fingerprint != stuck.fingerprint)
-        if serving := next((release for release in older if release.image == serving_image), None):
-            source = f"the ready pods of {deployed.workload}"
-            return LiveRelease(
-                _get_stable_reference(serving, history),
-                source,
-                moving_to=_get_stable_reference(stuck, history),
-                stuck_reason=workload_reason,
-            )
-    if running_image and running_image != deployed.image:
-        matching = next((revision for revision in history if revision.image == running_image), None)
-        source = (
-            f"{deployed.workload}, which runs {running_image}, "
-            f"while Helm's revision {deployed.number} has {deployed.image}"
-        )
-        return LiveRelease(
-            _get_stable_reference(matching, history) if matching else "",
-            source,
-            moving_to=pending_reference,
-            stuck_reason=reason,
-        )
-    return LiveRelease(
-        _get_stable_reference(deployed, history),
-        f"Helm's revision {deployed.number}",
-        moving_to=pending_reference,
-        stuck_reason=reason,
-    )
-
-
-def pinned(access: ConnectionConfig) -> ProductionPin | None:
-    """Return a pin while a rollback keeps Flux or Argo CD suspended. Raises ProviderError."""
-    ref = get_workload_ref(access)
-    history = helm_records.list_revisions(access, ref)
-    current = _find_deployed(history)
-    suspended = helm_gitops.find_controllers(access, ref, _objects(access, ref, current), suspending=False).pending()
-    if current is None or not suspended:
-        return None
-    return ProductionPin(
-        _get_stable_reference(current, history),
-        None,
-        f"Suspended until somebody rolls forward: {', '.join(suspended)}.",
-    )
-
-
-def gitops_refusals(access: ConnectionConfig) -> list[str]:
-    """Return why a rollback could not suspend the release's GitOps controller. Raises ProviderError."""
-    ref = get_workload_ref(access)
-    objects = _objects(access, ref, _find_deployed(helm_records.list_revisions(access, ref)))
-    return helm_gitops.find_controllers(access, ref, objects, suspending=True).refusals()
-
-
 def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Record the revision's fingerprint and what the step deletes and suspends. Raises ProviderError."""
     if call.parameters.get(DELETES.name) or call.parameters.get(UNDO_DELETES.name):
@@ -150,7 +70,10 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
             f"`helm rollback {ref.name} {target.number} --namespace {ref.namespace}` instead."
         )
         findings.append(("warning", message))
-    current_objects, target_objects = _objects(access, ref, _find_deployed(history)), _objects(access, ref, target)
+    current_objects, target_objects = (
+        list_objects(access, ref, find_deployed(history)),
+        list_objects(access, ref, target),
+    )
     controllers = _controllers(access, call, [*current_objects, *target_objects])
     if refusals := controllers.refusals():
         return ResolvedParameters(refusals=refusals)
@@ -169,7 +92,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     observation = _observe_release(access, ref, call, history)
     if observation.seen is not ObservedState.DESIRED:
         return observation
-    controllers = _controllers(access, call, _objects(access, ref, _find_deployed(history)))
+    controllers = _controllers(access, call, list_objects(access, ref, find_deployed(history)))
     state = "not suspended" if controllers.suspending else "still suspended"
     if problems := [f"{name} is {state}." for name in controllers.pending()] or controllers.refusals():
         return replace(observation, seen=ObservedState.OTHER, summary=" ".join([observation.summary, *problems]))
@@ -180,17 +103,17 @@ def _observe_release(
     access: ConnectionConfig, ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]
 ) -> Observation:
     """Say which revision Helm has deployed, and whether the workload still runs it."""
-    target, deployed = _resolve_target(call, history), _find_deployed(history)
-    runs = _get_running_image(access, ref, deployed) if deployed else ""
+    target, deployed = _resolve_target(call, history), find_deployed(history)
+    runs = get_running_image(access, ref, deployed) if deployed else ""
     changed = f" But {deployed.workload} runs {runs}." if deployed and runs and runs != deployed.image else ""
-    begun = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
+    unfinished = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
     what = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
-    reached = deployed is not None and deployed.fingerprint == target.fingerprint and not changed and not begun
+    reached = deployed is not None and deployed.fingerprint == target.fingerprint and not changed and not unfinished
     return Observation(
         ObservedState.DESIRED if reached else ObservedState.OTHER,
-        f"Helm has deployed {what} of {ref.name}.{changed}{begun}",
+        f"Helm has deployed {what} of {ref.name}.{changed}{unfinished}",
         {"template": deployed.fingerprint if deployed else ""},
-        {"revision": _get_stable_reference(deployed, history) if deployed else ""},
+        {"revision": get_stable_reference(deployed, history) if deployed else ""},
         datetime.now(UTC),
     )
 
@@ -205,8 +128,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     history = helm_records.list_revisions(access, ref)
     target_record = _resolve_target(call, history)
     current_objects, target_objects = (
-        _objects(access, ref, _find_deployed(history)),
-        _objects(access, ref, target_record),
+        list_objects(access, ref, find_deployed(history)),
+        list_objects(access, ref, target_record),
     )
     controllers = _controllers(access, call, [*current_objects, *target_objects])
     if refusals := controllers.refusals():
@@ -238,7 +161,7 @@ def _deploy(
     ref: WorkloadRef,
     history: Sequence[HelmRevision],
     target: HelmRevision,
-    deeds: Sequence[ObjectOperation],
+    operations: Sequence[ObjectOperation],
 ) -> Outcome:
     """Write the next revision's record, apply and delete the objects, and mark that revision as deployed."""
     newest = history[0]
@@ -258,7 +181,7 @@ def _deploy(
         if creation.kind is not OutcomeKind.SUCCEEDED:
             return creation
     try:
-        failed = _run_operations(attempt, deeds)
+        failed = _run_operations(attempt, operations)
         if failed and failed.kind is OutcomeKind.REJECTED and not failed.retryable:
             helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failed.message}")
         marks = [(revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED] + [
@@ -278,7 +201,7 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     """Verify that the pods of every workload in the revision are ready. Raises ProviderError."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    target, deployed = _resolve_target(call, history), _find_deployed(history)
+    target, deployed = _resolve_target(call, history), find_deployed(history)
     if deployed is None or deployed.fingerprint != target.fingerprint:
         message = f"Helm has deployed another revision of {ref.name} since: {deployed.number if deployed else 'none'}."
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
@@ -286,7 +209,7 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         rollout.verify_pods(
             access, workloads.fetch_by_ref(access, workload_ref), f"revision {target.number} of {ref.name}"
         )
-        for workload_ref in _list_workload_refs(access, ref, target)
+        for workload_ref in list_workload_refs(access, ref, target)
     ]
     worst = next(
         (
@@ -309,9 +232,9 @@ def _observe_stale_pods(
 ) -> Observation:
     """Report how many pods of earlier revisions remain."""
     ref = get_workload_ref(access)
-    deployed = _find_deployed(helm_records.list_revisions(access, ref))
+    deployed = find_deployed(helm_records.list_revisions(access, ref))
     deployed_workloads = (
-        [workloads.fetch_by_ref(access, workload_ref) for workload_ref in _list_workload_refs(access, ref, deployed)]
+        [workloads.fetch_by_ref(access, workload_ref) for workload_ref in list_workload_refs(access, ref, deployed)]
         if deployed
         else []
     )
@@ -343,13 +266,6 @@ def _build_status_update(
     return lambda: helm_records.set_status(access, attempt, ref, number, status)
 
 
-def _objects(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision | None) -> list[manifests.Resource]:
-    """Return the objects in a revision's manifest. Raises ProviderError."""
-    if revision is None:
-        return []
-    return manifests.parse_objects(str(helm_records.get_record(access, ref, revision.number).get("manifest") or ""))
-
-
 def _controllers(
     access: ConnectionConfig, call: ActionCall, objects: Sequence[manifests.Resource]
 ) -> helm_gitops.Controllers:
@@ -370,23 +286,6 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
     return None
 
 
-def _build_hosted_deployment(
-    revision: HelmRevision, history: Sequence[HelmRevision], version_labels: dict[str, str]
-) -> HostedDeployment:
-    same_content = [other for other in history if other.fingerprint == revision.fingerprint]
-    return HostedDeployment(
-        reference=str(revision.number),
-        created_at=revision.deployed_at,
-        ready=True,
-        served_production=None,
-        commit=images.parse_commit(images.get_tag(revision.image)),
-        message=revision.image or revision.chart,
-        is_candidate=False if all(other.status == FAILED for other in same_content) else None,
-        version=version_labels[str(revision.number)],
-        aliases=tuple(str(other.number) for other in same_content if other is not revision),
-    )
-
-
 def _resolve_target(call: ActionCall, history: Sequence[HelmRevision]) -> HelmRevision:
     """Return the approved revision, matched by fingerprint if pinned. Raises ProviderError if Helm pruned it."""
     requested = str(call.parameters["deployment"]).strip()
@@ -402,45 +301,6 @@ def _resolve_target(call: ActionCall, history: Sequence[HelmRevision]) -> HelmRe
             f"Helm no longer has revision {sanitise_text(requested)}. It keeps: {available}. Choose one of these."
         )
     return target
-
-
-def _find_deployed(history: Sequence[HelmRevision]) -> HelmRevision | None:
-    return next((revision for revision in history if revision.status == DEPLOYED), None)
-
-
-def _get_stable_reference(revision: HelmRevision, history: Sequence[HelmRevision]) -> str:
-    """Return the lowest revision number with the same content, which serves as a stable reference."""
-    return str(min(other.number for other in history if other.fingerprint == revision.fingerprint))
-
-
-def _list_workload_refs(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> list[WorkloadRef]:
-    return manifests.get_workload_refs(_objects(access, ref, revision), ref)
-
-
-def _get_running_image(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> str:
-    """Return the image that the release's main workload actually runs, or "" if it has no workload."""
-    workload = _main_workload(access, ref, revision)
-    return images.get_main_image(workload.template, workload.ref.name) if workload else ""
-
-
-def _rollout_of(access: ConnectionConfig, ref: WorkloadRef, release: HelmRevision) -> tuple[str, str, str]:
-    """Return the main workload's desired image, its serving image and, if its rollout is stuck, the reason."""
-    workload = _main_workload(access, ref, release)
-    if workload is None:
-        return "", "", ""
-    desired_image = images.get_main_image(workload.template, workload.ref.name)
-    if not rollout.get_progress(workload).is_complete:
-        history = revisions.list_revisions(access, workload)
-        state = releases.live_revision(access, workload, history)
-        if state.stuck_reason:
-            serving = revisions.resolve(state.reference, history)
-            return desired_image, images.get_main_image(serving.template, workload.ref.name), state.stuck_reason
-    return desired_image, desired_image, ""
-
-
-def _main_workload(access: ConnectionConfig, ref: WorkloadRef, release: HelmRevision) -> workloads.Workload | None:
-    main = next((each for each in _list_workload_refs(access, ref, release) if str(each) == release.workload), None)
-    return workloads.fetch_by_ref(access, main) if main else None
 
 
 def _observe_with_pods(
@@ -484,16 +344,14 @@ def _blocked_statefulsets(access: ConnectionConfig, call: ActionCall) -> list[tu
     ref = get_workload_ref(access)
     target = _resolve_target(call, helm_records.list_revisions(access, ref))
     blocked = []
-    for statefulset in (each for each in _list_workload_refs(access, ref, target) if each.kind is STATEFUL_SET):
+    for statefulset in (
+        candidate for candidate in list_workload_refs(access, ref, target) if candidate.kind is STATEFUL_SET
+    ):
         workload = workloads.fetch_by_ref(access, statefulset)
         desired = revisions.find_current(workload, revisions.list_revisions(access, workload))
         if desired and (pods := stale_pods.list_blocking_pods(access, workload, desired)):
             blocked.append((workload, pods))
     return blocked
-
-
-def _get_number(revision: HelmRevision) -> int:
-    return revision.number
 
 
 ROLLBACK_HANDLER = KubernetesActionHandler(

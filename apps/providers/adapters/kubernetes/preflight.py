@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.providers.adapters.kubernetes import client, helm, releases, revisions, rollout
+from apps.providers.adapters.kubernetes import client, helm_releases, releases, revisions, rollout
 from apps.providers.adapters.kubernetes.workloads import (
     HELM,
     ROLLOUT,
@@ -37,8 +37,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
     """Check a Helm release's history, live revision and permissions. Raises ProviderError."""
-    history = helm.deployments(access).deployments
-    live = helm.live(access)
+    history = helm_releases.deployments(access).deployments
+    live = helm_releases.live(access)
     findings = [Finding("ok", f"Signed in; Helm keeps {len(history)} revisions of {ref.name}.", "workload")]
     if live.reference:
         findings.append(Finding("ok", f"Revision {live.reference} serves, according to {live.source}.", "live"))
@@ -49,7 +49,7 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
             "The service account may not write Helm's records. Give it the Role for Helm from the provider's README."
         )
         findings.append(Finding("error", message, "rights"))
-    return findings + [Finding("error", refusal, "rights") for refusal in helm.gitops_refusals(access)]
+    return findings + [Finding("error", refusal, "rights") for refusal in helm_releases.gitops_refusals(access)]
 
 
 def _check_permissions(access: ConnectionConfig, workload: Workload) -> list[Finding]:

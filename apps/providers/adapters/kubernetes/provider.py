@@ -9,6 +9,7 @@ from apps.providers.adapters.kubernetes import (
     configuration,
     discovery,
     helm,
+    helm_releases,
     preflight,
     releases,
     rollback,
@@ -132,15 +133,15 @@ class Kubernetes(Provider):
 
     def deployments(self, access: ConnectionConfig) -> HostedDeployments:
         """List the revisions that the cluster retains. Raises ProviderError."""
-        return (helm if _is_helm(access) else releases).deployments(access)
+        return (helm_releases if _is_helm(access) else releases).deployments(access)
 
     def live(self, access: ConnectionConfig) -> LiveRelease:
         """Return the live revision. Raises ProviderError."""
-        return (helm if _is_helm(access) else releases).live(access)
+        return (helm_releases if _is_helm(access) else releases).live(access)
 
     def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
         """Return why new releases are blocked, or None. Raises ProviderError."""
-        return (helm if _is_helm(access) else releases).pinned(access)
+        return (helm_releases if _is_helm(access) else releases).pinned(access)
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:

@@ -1,0 +1,180 @@
+"""Read-only queries about a Helm release: its revisions, their objects, and which revision is live."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from apps.providers.adapters.kubernetes import (
+    helm_gitops,
+    helm_records,
+    images,
+    manifests,
+    releases,
+    revisions,
+    rollout,
+    workloads,
+)
+from apps.providers.adapters.kubernetes.helm_records import DEPLOYED, FAILED, HelmRevision
+from apps.providers.adapters.kubernetes.workloads import WorkloadRef, get_workload_ref
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.contract import (
+    ConnectionConfig,
+)
+
+
+def deployments(access: ConnectionConfig) -> HostedDeployments:
+    """List Helm's revisions, latest first, deduplicated by content. Raises ProviderError."""
+    history = helm_records.list_revisions(access, get_workload_ref(access))
+    first_by_fingerprint = {
+        revision.fingerprint: revision for revision in history
+    }  # latest first, so the oldest duplicate wins
+    version_labels = images.build_version_labels(
+        (str(revision.number), revision.version) for revision in sorted(first_by_fingerprint.values(), key=_get_number)
+    )
+    releases = [
+        _build_hosted_deployment(revision, history, version_labels) for revision in first_by_fingerprint.values()
+    ]
+    return HostedDeployments(
+        tuple(sorted(releases, key=lambda release: int(release.reference), reverse=True)), is_complete=True
+    )
+
+
+def live(access: ConnectionConfig) -> LiveRelease:
+    """Return the live revision: the deployed one, unless the workload runs another image. Raises ProviderError."""
+    ref = get_workload_ref(access)
+    history = helm_records.list_revisions(access, ref)
+    deployed = find_deployed(history)
+    if deployed is None:
+        return LiveRelease("", f"Helm's records: no revision of {ref.name} is deployed")
+    latest = history[0]
+    incomplete = latest.status == FAILED or latest.status.startswith("pending")
+    desired = latest if incomplete and latest.fingerprint != deployed.fingerprint else deployed
+    pending_reference = "" if desired is deployed else get_stable_reference(desired, history)
+    reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
+    running_image, serving_image, workload_reason = _get_rollout_state(access, ref, deployed)
+    if workload_reason and (
+        stuck := next((release for release in (desired, *history) if release.image == running_image), None)
+    ):
+        older = (release for release in (deployed, *history) if release.fingerprint != stuck.fingerprint)
+        if serving := next((release for release in older if release.image == serving_image), None):
+            source = f"the ready pods of {deployed.workload}"
+            return LiveRelease(
+                get_stable_reference(serving, history),
+                source,
+                moving_to=get_stable_reference(stuck, history),
+                stuck_reason=workload_reason,
+            )
+    if running_image and running_image != deployed.image:
+        matching = next((revision for revision in history if revision.image == running_image), None)
+        source = (
+            f"{deployed.workload}, which runs {running_image}, "
+            f"while Helm's revision {deployed.number} has {deployed.image}"
+        )
+        return LiveRelease(
+            get_stable_reference(matching, history) if matching else "",
+            source,
+            moving_to=pending_reference,
+            stuck_reason=reason,
+        )
+    return LiveRelease(
+        get_stable_reference(deployed, history),
+        f"Helm's revision {deployed.number}",
+        moving_to=pending_reference,
+        stuck_reason=reason,
+    )
+
+
+def pinned(access: ConnectionConfig) -> ProductionPin | None:
+    """Return a pin while a rollback keeps Flux or Argo CD suspended. Raises ProviderError."""
+    ref = get_workload_ref(access)
+    history = helm_records.list_revisions(access, ref)
+    current = find_deployed(history)
+    suspended = helm_gitops.find_controllers(
+        access, ref, list_objects(access, ref, current), suspending=False
+    ).pending()
+    if current is None or not suspended:
+        return None
+    return ProductionPin(
+        get_stable_reference(current, history),
+        None,
+        f"Suspended until somebody rolls forward: {', '.join(suspended)}.",
+    )
+
+
+def gitops_refusals(access: ConnectionConfig) -> list[str]:
+    """Return why a rollback could not suspend the release's GitOps controller. Raises ProviderError."""
+    ref = get_workload_ref(access)
+    objects = list_objects(access, ref, find_deployed(helm_records.list_revisions(access, ref)))
+    return helm_gitops.find_controllers(access, ref, objects, suspending=True).refusals()
+
+
+def find_deployed(history: Sequence[HelmRevision]) -> HelmRevision | None:
+    return next((revision for revision in history if revision.status == DEPLOYED), None)
+
+
+def get_stable_reference(revision: HelmRevision, history: Sequence[HelmRevision]) -> str:
+    """Return the lowest revision number with the same content, which serves as a stable reference."""
+    return str(min(other.number for other in history if other.fingerprint == revision.fingerprint))
+
+
+def list_objects(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision | None) -> list[manifests.Resource]:
+    """Return the objects in a revision's manifest. Raises ProviderError."""
+    if revision is None:
+        return []
+    return manifests.parse_objects(str(helm_records.get_record(access, ref, revision.number).get("manifest") or ""))
+
+
+def list_workload_refs(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> list[WorkloadRef]:
+    return manifests.get_workload_refs(list_objects(access, ref, revision), ref)
+
+
+def get_running_image(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> str:
+    """Return the image that the release's main workload actually runs, or "" if it has no workload."""
+    workload = _fetch_main_workload(access, ref, revision)
+    return images.get_main_image(workload.template, workload.ref.name) if workload else ""
+
+
+def _build_hosted_deployment(
+    revision: HelmRevision, history: Sequence[HelmRevision], version_labels: dict[str, str]
+) -> HostedDeployment:
+    same_content = [other for other in history if other.fingerprint == revision.fingerprint]
+    return HostedDeployment(
+        reference=str(revision.number),
+        created_at=revision.deployed_at,
+        ready=True,
+        served_production=None,
+        commit=images.parse_commit(images.get_tag(revision.image)),
+        message=revision.image or revision.chart,
+        is_candidate=False if all(other.status == FAILED for other in same_content) else None,
+        version=version_labels[str(revision.number)],
+        aliases=tuple(str(other.number) for other in same_content if other is not revision),
+    )
+
+
+def _get_rollout_state(access: ConnectionConfig, ref: WorkloadRef, release: HelmRevision) -> tuple[str, str, str]:
+    """Return the main workload's desired image, its serving image and, if its rollout is stuck, the reason."""
+    workload = _fetch_main_workload(access, ref, release)
+    if workload is None:
+        return "", "", ""
+    desired_image = images.get_main_image(workload.template, workload.ref.name)
+    if not rollout.get_progress(workload).is_complete:
+        history = revisions.list_revisions(access, workload)
+        state = releases.live_revision(access, workload, history)
+        if state.stuck_reason:
+            serving = revisions.resolve(state.reference, history)
+            return desired_image, images.get_main_image(serving.template, workload.ref.name), state.stuck_reason
+    return desired_image, desired_image, ""
+
+
+def _fetch_main_workload(
+    access: ConnectionConfig, ref: WorkloadRef, release: HelmRevision
+) -> workloads.Workload | None:
+    main = next(
+        (candidate for candidate in list_workload_refs(access, ref, release) if str(candidate) == release.workload),
+        None,
+    )
+    return workloads.fetch_by_ref(access, main) if main else None
+
+
+def _get_number(revision: HelmRevision) -> int:
+    return revision.number
