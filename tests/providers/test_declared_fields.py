@@ -96,7 +96,7 @@ def test_each_field_kind_gets_matching_widget() -> None:
         "settings_console": "url",
         "settings_certificate": "Textarea",
         "credentials_token": "password",
-        "credentials_key": "HiddenLines",
+        "credentials_key": "SecretTextarea",
         "credentials_headers": "password",
         "base_url": "text",
     }
