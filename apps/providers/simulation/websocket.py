@@ -44,8 +44,8 @@ class WebSocketConnection(asyncio.Protocol):
         if self._timer:
             self._timer.cancel()
         self._server_connections.discard(self)
-        if self in self.app.world.links:
-            self.app.world.links.remove(self)
+        if self in self.app.world.websockets:
+            self.app.world.websockets.remove(self)
 
     def data_received(self, data: bytes) -> None:
         """Complete the handshake, then process frames."""
@@ -65,7 +65,7 @@ class WebSocketConnection(asyncio.Protocol):
 
     def dispatch_request(self, request: Request) -> Response:
         """Handle and journal a request received on this connection as if it had arrived over HTTP."""
-        return self.app.called(self.slug, request)
+        return self.app.handle_direct_request(self.slug, request)
 
     def call_periodically(self, seconds: float, callback: Callable[[], None]) -> None:
         """Call `callback` every `seconds` until the connection closes."""
@@ -90,7 +90,7 @@ class WebSocketConnection(asyncio.Protocol):
         self._buffer = remainder
         request = self._parse_request(request_head.decode("latin-1"))
         simulator = self.app.world.simulators.get(self.slug)
-        welcome = simulator.link(self.app.world, request) if simulator and simulator.link else None
+        welcome = simulator.accept_websocket(self.app.world, request) if simulator and simulator.accept_websocket else None
         if welcome is None:
             self._transport.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             self._transport.close()
@@ -100,7 +100,7 @@ class WebSocketConnection(asyncio.Protocol):
         response_head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
         self._transport.write(f"{response_head}Sec-WebSocket-Accept: {accept}\r\n\r\n".encode())
         self._is_open, self.name = True, welcome["name"]
-        self.app.world.links.append(self)
+        self.app.world.websockets.append(self)
         if welcome["hello"]:
             self.send(json.dumps(welcome["hello"]))
         return True
