@@ -109,7 +109,7 @@ def _get_current_phase() -> str:
     frame = sys._getframe(1)
     while frame is not None:
         path = frame.f_code.co_filename
-        if "/apps/rollbacks/" in path and not path.endswith(("/held.py", "/known.py")):
+        if "/apps/rollbacks/" in path and not path.endswith(("/leased_run.py", "/optimistic_writes.py")):
             return f"{path.rpartition('/')[2][:-3]}.{frame.f_code.co_name}"
         frame = frame.f_back  # type: ignore[assignment]
     return "elsewhere"

@@ -11,8 +11,8 @@ from rollback_portal.instance.data_dir import MARKER_FILE, DataDir, DataDirInUse
 from rollback_portal.instance.terminal import LauncherError
 
 HOLD_LOCK_SCRIPT = (
-    "import sys, pathlib, signal; from rollback_portal.instance.data_dir import Places\n"
-    "with Places(pathlib.Path(sys.argv[1])).held('demo'): print('held', flush=True); signal.pause()"
+    "import sys, pathlib, signal; from rollback_portal.instance.data_dir import DataDir\n"
+    "with DataDir(pathlib.Path(sys.argv[1])).locked('demo'): print('held', flush=True); signal.pause()"
 )
 
 

@@ -68,7 +68,10 @@ def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict
 
 
 def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> None:
-    script = "from rollback_portal.instance.terminal import say, step\nsay('One')\nwith step('Two'): print('goes on')"
+    script = (
+        "from rollback_portal.instance.terminal import print_message, timed_step\n"
+        "print_message('One')\nwith timed_step('Two'): print('goes on')"
+    )
     read_fd, write_fd = os.pipe()
     os.close(read_fd)
     result = subprocess.run(

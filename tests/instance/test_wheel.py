@@ -18,7 +18,8 @@ SMOKE_SCRIPT = """
 import sys
 from rollback_portal import command, distribution
 from rollback_portal.instance import programs
-print(distribution.called("portal audit verify"), *distribution.usual_data(), programs.RUNTIME.exists(), sep="|")
+audit_command = distribution.format_command("portal audit verify")
+print(audit_command, *distribution.get_default_data_dirs(), programs.RUNTIME.exists(), sep="|")
 sys.argv = ["rollback-portal", "--version"]
 command.main()
 """

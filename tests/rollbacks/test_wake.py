@@ -21,10 +21,10 @@ SEND_HINTS_SCRIPT = f"""
 import sys, uuid, django
 django.setup()
 import rollback_portal.celery
-from apps.rollbacks.wake import messenger
+from apps.rollbacks.wake import hint_sender
 for _ in range({HINT_COUNT}):
-    messenger.waiting.put(uuid.uuid4())
-messenger.take(uuid.uuid4())
+    hint_sender.pending.put(uuid.uuid4())
+hint_sender.enqueue(uuid.uuid4())
 """
 
 

@@ -90,7 +90,9 @@ class WebSocketConnection(asyncio.Protocol):
         self._buffer = remainder
         request = self._parse_request(request_head.decode("latin-1"))
         simulator = self.app.world.simulators.get(self.slug)
-        welcome = simulator.accept_websocket(self.app.world, request) if simulator and simulator.accept_websocket else None
+        welcome = (
+            simulator.accept_websocket(self.app.world, request) if simulator and simulator.accept_websocket else None
+        )
         if welcome is None:
             self._transport.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             self._transport.close()

@@ -62,8 +62,8 @@ def test_unusable_data_dir_fails_with_one_line_error(tmp_path: Path) -> None:
 
 def test_neither_django_nor_a_database_is_needed() -> None:
     script = (
-        "import sys; from apps.providers.simulation import registry; registry.simulators();"
-        "from apps.providers.simulation import serving;"
+        "import sys; from apps.providers.simulation import registry; registry.load_simulators();"
+        "from apps.providers.simulation import server;"
         "print(sorted(name for name in ('django', 'psycopg', 'celery', 'httpx') if name in sys.modules))"
     )
     process = subprocess.run(
