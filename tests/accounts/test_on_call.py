@@ -116,6 +116,7 @@ def test_rotation_set_in_form_is_returned_by_api(team, ada, theo, beth) -> None:
     assert browser.post("/people/on-call/primary/", form_data)["Location"] == "/people/on-call/"
     page = browser.get("/people/on-call/").content.decode()
     assert "Nobody takes turns here yet" in page  # for the second and the manager
+    assert "Next: " in page
     (shift,) = make_api_client(ada, "read").get("/api/v1/on-call").json()["items"]
     assert {shift["person"]["name"], shift["next"][0]["person"]["name"]} == {"Theo", "Beth"}
     assert shift["person"]["name"] in sign_in(ada).get("/people/").content.decode()

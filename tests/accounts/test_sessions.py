@@ -73,6 +73,7 @@ def test_profile_lists_sessions_and_ends_others(ada: Person, rae: Person) -> Non
     )
     page = browser.get("/profile/").content.decode()
     assert "Firefox on Linux" in page
+    assert page.count(">Here</span>") == 1
     assert "Sign out everywhere else" in page
     browser.post("/profile/sessions/end/")
     assert browser.get("/profile/").status_code == 200
