@@ -42,9 +42,9 @@ def page_shell(request: Request) -> dict[str, Any]:
             _serialize_organisation_choice(organisation, request.organisation) for organisation in request.organisations
         ],
         "nav": menu,
-        "nav_on_phones": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
-        "pages_beside": build_section_tabs(person, request.path),
-        "waiting": pending_items,
+        "mobile_nav": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
+        "section_tabs": build_section_tabs(person, request.path),
+        "pending_items": pending_items,
     }
 
 

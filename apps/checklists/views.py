@@ -90,7 +90,7 @@ def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> d
         "item": item,
         "incident": incident,
         "form": form,
-        "may_tick": may_check_off(request.person, item),
+        "may_check_off": may_check_off(request.person, item),
         "strip": build_header_context(incident),
     }
 

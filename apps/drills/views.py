@@ -46,8 +46,10 @@ def drill_list(request: Request) -> HttpResponse:
     past_drills = filter_visible_to(Drill.objects.exclude(state__in=sorted(OPEN_STATES)), request.person)
     calendars = Calendar.objects.filter(author=request.person, revoked_at=None)
     context = {
-        "coming": upcoming_page.with_rows([(upcoming, upcoming.is_overdue(today)) for upcoming in upcoming_page]),
-        "held": past_drills.select_related("playbook", "leader")[:MAX_PAST_DRILLS],
+        "upcoming_drills": upcoming_page.with_rows(
+            [(upcoming, upcoming.is_overdue(today)) for upcoming in upcoming_page]
+        ),
+        "past_drills": past_drills.select_related("playbook", "leader")[:MAX_PAST_DRILLS],
         "calendars": [(calendar, calendar_feed.build_url(calendar)) for calendar in calendars],
         "may_plan": may_declare(request.person),
     }
@@ -162,8 +164,8 @@ def _get_drill_or_404(request: Request, pk: UUID) -> Drill:
 def _build_detail_context(request: Request, drill: Drill, form: OutcomeForm) -> dict[str, Any]:
     return {
         "drill": drill,
-        "runs": list_run_timings(drill.incident),
+        "run_timings": list_run_timings(drill.incident),
         "form": form,
         "may_close": may_declare(request.person, drill.environment),
-        "open": drill.state in OPEN_STATES,
+        "is_open": drill.state in OPEN_STATES,
     }

@@ -99,7 +99,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         "incident": incident,
         "events": events,
         "strip": build_header_context(incident),
-        "untold": missing_causes,
+        "missing_causes": missing_causes,
     }
     if form.is_valid():
         cleaned_data = form.cleaned_data
@@ -108,7 +108,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
             lifecycle.revise(postmortem, by=request.person, based_on=cleaned_data["based_on"], changes=changes)
         except ApplicationError as error:
             form.add_error(None, error.message)
-            context["theirs"] = [
+            context["conflicting_sections"] = [
                 (SECTION_TITLES.get(name), text) for name, text in error.extra.get("theirs", {}).items()
             ]
             form.data = {**changes, "based_on": error.extra.get("number", cleaned_data["based_on"])}
@@ -210,14 +210,14 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
     wording, latest = _get_requested_revision(request, postmortem), postmortem.latest_revision
     return {
         "postmortem": postmortem,
-        "wording": wording,
-        "older": wording.number != latest.number,
+        "revision": wording,
+        "is_old_revision": wording.number != latest.number,
         "parts": parse_printed_playbook(render_document(incident, wording)),
-        "wordings": postmortem.wordings.select_related("author")[:MAX_LISTED_REVISIONS],
+        "revisions": postmortem.wordings.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),
         "meeting_form": MeetingForm(incident=incident),
-        "wrote_it": latest.author_id == request.person.pk,
+        "is_author": latest.author_id == request.person.pk,
     }
 
 

@@ -74,10 +74,10 @@ def build_context(now: datetime) -> dict[str, Any]:
     """Return the sample approval as of `now`."""
     source, target = _build_version_boxes(now)
     return {
-        "hash": "3f9a1c07be42d0a9e7725f6a1c",
-        "source": source,
-        "goal": target,
-        "cells": IMPACT_CELLS,
+        "plan_hash": "3f9a1c07be42d0a9e7725f6a1c",
+        "source_box": source,
+        "target_box": target,
+        "impact_cells": IMPACT_CELLS,
         "findings": FINDINGS,
         "sentences": DIFF_SUMMARIES,
         "lines": DIFF_LINES,

@@ -22,16 +22,16 @@ def build_context(now: datetime) -> dict[str, Any]:
     """Return the sample run as of `now`."""
     return {
         "points": build_readings(now),
-        "rising": build_readings(now, peak_only=True),
+        "rising_points": build_readings(now, peak_only=True),
         "events": build_chart_events(now),
         "steps": [_build_succeeded_step(), _build_verifying_step(now), _build_row_count_step(), *PENDING_STEPS],
         "timeline": build_timeline(now),
-        "failing": build_rows(
+        "failing_segments": build_rows(
             "state since until",
             ("failing", _seconds_before(now, 1020), _seconds_before(now, 240)),
             ("partly", _seconds_before(now, 240)),
         ),
-        "delayed": build_rows("state since", ("partly", _seconds_before(now, 900))),
+        "delayed_segments": build_rows("state since", ("partly", _seconds_before(now, 900))),
         "bar_start": _seconds_before(now, 1140),
         "cancel_points": build_rows(
             "state text",
@@ -39,13 +39,13 @@ def build_context(now: datetime) -> dict[str, Any]:
             ("pending", "Not done: steps 3 to 7"),
             ("unknown", "Open: api address, for 2 min 29 s"),
         ),
-        "bad_lamps": build_rows(
+        "failed_indicators": build_rows(
             INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
             ("Accepted", "cannot_tell", "no answer"),
             ("Serving", "disproved", "still v2.31.0"),
         ),
-        "new_lamps": build_rows(
+        "pending_indicators": build_rows(
             INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
             ("Accepted", "under_way", "asking"),

@@ -118,7 +118,7 @@ def live_icons() -> dict[str, Any]:
 @register.inclusion_tag("parts/_lamps.html")
 def lamps(lamps: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     """Render the three joined status indicators: requested, accepted and serving."""
-    return {"lamps": lamps}
+    return {"indicators": lamps}
 
 
 @register.inclusion_tag("parts/_field.html")
@@ -134,7 +134,7 @@ def field(field: BoundField) -> dict[str, Any]:
         else None
     )
     widget = field.as_widget(attrs=_build_aria_attributes(field, described_by)) if choices is None else ""
-    return {"field": field, "widget": widget, "choices": choices, "kind": kind, "box": is_checkbox}
+    return {"field": field, "widget": widget, "choices": choices, "kind": kind, "is_checkbox": is_checkbox}
 
 
 def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, Any]:

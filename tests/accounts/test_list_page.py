@@ -54,7 +54,7 @@ def test_invalid_page_number_falls_back_to_nearest_page(page: str) -> None:
 
 def test_empty_result_shows_escaped_query_and_total() -> None:
     page = get_page("?find=<b>zebra</b>")
-    html = render_to_string("parts/_none_fit.html", {"list": page, "where": "name"})
+    html = render_to_string("parts/_none_fit.html", {"page": page, "searched_fields": "name"})
     assert not page
     assert "No service fits “&lt;b&gt;zebra&lt;/b&gt;”" in html
     assert "60 services, by name" in html
@@ -96,5 +96,5 @@ def test_queryset_search_matches_all_words(db: None) -> None:
 def test_cursor_paginated_list_has_no_total() -> None:
     page = ListPage(["a"], next_url="?after=x")
     assert page.range_label == "1 shown"
-    assert "Show earlier" in render_to_string("parts/_pagination.html", {"list": page})
-    assert render_to_string("parts/_pagination.html", {"list": SimpleNamespace()}).strip() == ""
+    assert "Show earlier" in render_to_string("parts/_pagination.html", {"page": page})
+    assert render_to_string("parts/_pagination.html", {"page": SimpleNamespace()}).strip() == ""

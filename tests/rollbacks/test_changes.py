@@ -79,7 +79,7 @@ def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, fai
     assert "production not changed" not in page
     assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "unchanged"]
     context = run_page.build_shared_context(failed)
-    assert failed.steps.get(position=2).message not in context["lead"]
+    assert failed.steps.get(position=2).message not in context["status_summary"]
     assert context["steps"][2]["word"] == "Not run"
     assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Not accepted"
 

@@ -86,8 +86,8 @@ def test_page_and_api_offer_fallback_playbook_after_failure(
     assert "Propose Disaster recovery" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Propose Disaster recovery" in browser.get(scenario.incident.get_absolute_url()).content.decode()
     form = browser.get(fallback["html_url"]).context
-    assert (form["incident"], form["chosen"][0].slug) == (scenario.incident, "disaster-recovery")
-    prefilled_inputs = {input_field["wanted"].name: input_field["value"] for input_field in form["inputs"]}
+    assert (form["incident"], form["selected_playbook"][0].slug) == (scenario.incident, "disaster-recovery")
+    prefilled_inputs = {input_field["spec"].name: input_field["value"] for input_field in form["inputs"]}
     assert prefilled_inputs == {"impact": "Nobody can pay", "reason": rollback.reason, "copy": ""}
 
 

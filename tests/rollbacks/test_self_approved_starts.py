@@ -55,7 +55,7 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     reauth_url = browser.post(f"{run_url}approval/", form_data)["Location"]
     assert reauth_url.startswith("/accounts/reauthenticate/")
     assert browser.post(reauth_url, {"password": PASSWORD})["Location"] == run_url
-    assert browser.get(run_url).context["given"] == {"accepts": [LOSS], "confirm": "portal", "note": ""}
+    assert browser.get(run_url).context["submitted"] == {"accepts": [LOSS], "confirm": "portal", "note": ""}
     assert browser.post(f"{run_url}approval/", {**form_data, "accepts": []}).status_code == 422
     assert browser.post(f"{run_url}approval/", {**form_data, "confirm": "door"}).status_code == 422
     rollback.refresh_from_db()

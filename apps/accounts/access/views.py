@@ -45,7 +45,7 @@ def group_mappings(request: Request) -> HttpResponse:
                 return redirect("accounts:groups")
     mappings = GroupMapping.objects.filter(organisation=request.organisation).select_related("role").order_by("group")
     context = {"mappings": mappings, "form": form, "sso_provider": settings.SINGLE_SIGN_ON}
-    context["waits"] = list_pending_changes(request.organisation)
+    context["pending_changes"] = list_pending_changes(request.organisation)
     return render(request, "accounts/groups.html", context, status=400 if request.method == "POST" else 200)
 
 

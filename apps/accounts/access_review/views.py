@@ -35,7 +35,7 @@ def show_review(request: Request) -> HttpResponse:
         "review_status": status,
         "changes": confirmation.list_changes_since(latest_review) if latest_review else [],
         "names_without_mfa": [entry.person.name for entry in entries if entry.is_privileged and not entry.factors],
-        "waits": list_pending_changes(request.organisation),
+        "pending_changes": list_pending_changes(request.organisation),
         "mfa_required_since": request.organisation.second_factor_since,
         "viewer_has_mfa": mfa_policy.has_mfa(request.person.user),
     }

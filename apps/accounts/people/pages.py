@@ -104,7 +104,7 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
         "may_administer": may(viewer, ADMINISTER),
         "erasure_denial_reason": erasure.get_denial_reason(person, by=viewer) if may(viewer, ADMINISTER) else "",
         "sections": _build_sections(person) if may(viewer, ADMINISTER) else [],
-        "waits": list_pending_changes(person),
+        "pending_changes": list_pending_changes(person),
         "tokens": _list_active_tokens(person) if may(viewer, ADMINISTER) else [],
     }
 

@@ -47,12 +47,12 @@ class _PickerWidgetMixin:
         context = {
             "name": name,
             "attrs": attrs or {},
-            "chosen": selected,
-            "typed": unmatched_text,
+            "selected": selected,
+            "unmatched_text": unmatched_text,
             "picker": self.picker,
-            "unclear": self.ambiguous_matches,
-            "empty": self.empty,
-            "several": multiple,
+            "ambiguous_matches": self.ambiguous_matches,
+            "empty_label": self.empty,
+            "multiple": multiple,
         }
         return render_to_string("parts/_picker.html", context)
 

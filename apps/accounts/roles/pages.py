@@ -53,7 +53,7 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
             if can_see(viewer, grant)
         ],
         "may_administer": may(viewer, ADMINISTER),
-        "waits": list_pending_changes(role),
+        "pending_changes": list_pending_changes(role),
     }
 
 

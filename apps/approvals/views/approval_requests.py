@@ -41,11 +41,11 @@ def approval_request_list(request: Request) -> HttpResponse:
     ]
     recent_votes = [(vote, may_withdraw(vote, vote.question)) for vote in list_recent_votes(request.person)]
     context = {
-        "mine": awaiting_vote,
-        "others": other_requests,
-        "answered": recent_votes,
-        "debts": list(acknowledgements.get_pending_for_person(request.person)),
-        "glass": next(
+        "awaiting_vote": awaiting_vote,
+        "other_requests": other_requests,
+        "recent_votes": recent_votes,
+        "acknowledgements": list(acknowledgements.get_pending_for_person(request.person)),
+        "unreviewed_session": next(
             (
                 session
                 for session in _list_unreviewed_sessions(request)
@@ -71,15 +71,15 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
     pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))
     context = {
-        "question": approval_request,
-        "card": build_card(approval_request),
+        "approval_request": approval_request,
+        "approval_card": build_card(approval_request),
         "facts": lifecycle.get_facts(approval_request),
-        "answer": permission,
-        "own": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
-        "fresh": has_recent_sign_in(request),
-        "may_take_back": approval_request.kind == control_changes.REQUEST_KIND
+        "permission": permission,
+        "own_vote": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
+        "has_recent_sign_in": has_recent_sign_in(request),
+        "may_withdraw_request": approval_request.kind == control_changes.REQUEST_KIND
         and approval_request.requester_id == request.person.pk,
-        "given": {
+        "submitted": {
             "accepts": pending_form.getlist("accepts") if pending_form else [],
             "confirm": pending_form.get("confirm", "") if pending_form else "",
             "note": pending_form.get("note", "") if pending_form else "",

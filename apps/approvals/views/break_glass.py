@@ -35,12 +35,12 @@ def session_list(request: Request) -> HttpResponse:
         if can_see(request.person, session.environment)
     ]
     context = {
-        "lines": [(session, break_glass.may_review(request.person, session)) for session in sessions],
-        "allowed": request.organisation.break_glass_allowed,
+        "sessions": [(session, break_glass.may_review(request.person, session)) for session in sessions],
+        "is_enabled": request.organisation.break_glass_allowed,
         "may_administer": may(request.person, ADMINISTER),
-        "minutes": break_glass.DURATION_MINUTES,
+        "duration_minutes": break_glass.DURATION_MINUTES,
         "now": database_now(),
-        "waits": list_pending_changes(request.organisation),
+        "pending_changes": list_pending_changes(request.organisation),
     }
     return render(request, "approvals/break_glass.html", context)
 
@@ -73,14 +73,14 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
     pending_form = pop_pending_form(request, reverse("approvals:create_start", args=[approval_request.pk]))
     permission = bypass.may_bypass_approval(request.person, approval_request, now=database_now())
     context = {
-        "question": approval_request,
-        "answer": permission,
-        "open_glass": break_glass.get_active_session(request.person, approval_request.environment_id)
+        "approval_request": approval_request,
+        "permission": permission,
+        "active_session": break_glass.get_active_session(request.person, approval_request.environment_id)
         if permission
         else None,
-        "minutes": break_glass.DURATION_MINUTES,
-        "fresh": has_recent_sign_in(request),
-        "given": {
+        "duration_minutes": break_glass.DURATION_MINUTES,
+        "has_recent_sign_in": has_recent_sign_in(request),
+        "submitted": {
             "accepts": pending_form.getlist("accepts") if pending_form else [],
             "confirm": pending_form.get("confirm", "") if pending_form else "",
             "reason": pending_form.get("reason", "") if pending_form else "",

@@ -47,10 +47,10 @@ def list_rules(request: Request) -> HttpResponse:
     context = {
         "rules": [_build_rule_row(rule, role_labels, rule.pk in conflicting_ids) for rule in rules],
         "overlaps": conflicts,
-        "retired": filter_visible_to(Rule.objects.filter(active=False), request.person),
+        "retired_rules": filter_visible_to(Rule.objects.filter(active=False), request.person),
         "may_administer": may(request.person, ADMINISTER),
         "may_work_alone": single_operator.may_work_alone(request.person),
-        "waits": list_pending_changes(request.organisation, *rules),
+        "pending_changes": list_pending_changes(request.organisation, *rules),
     }
     return render(request, "approvals/rules.html", context)
 
@@ -141,9 +141,9 @@ def eligible_approvers(request: Request) -> HttpResponse:
         criteria = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
         approver_preview = build_preview(request.organisation, criteria)
         context |= {
-            "authority": approver_preview,
-            "wanted": criteria,
-            "asker_blocks": request.person in approver_preview.blocking_requesters,
+            "preview": approver_preview,
+            "criteria": criteria,
+            "viewer_is_blocking": request.person in approver_preview.blocking_requesters,
         }
     return render(request, "approvals/authority.html", context, status=422 if form.is_bound and form.errors else 200)
 
@@ -179,10 +179,10 @@ def _build_rule_row(rule: Rule, role_labels: dict[str, str], has_conflict: bool)
     notified_roles = [role_labels.get(role, role) for role in rule.told_after]
     return {
         "rule": rule,
-        "when": describe_conditions(rule),
-        "who": describe_requirement(rule.demand, role_labels),
-        "told": notified_roles,
-        "disputed": has_conflict,
+        "conditions": describe_conditions(rule),
+        "approvers": describe_requirement(rule.demand, role_labels),
+        "notified_roles": notified_roles,
+        "has_conflict": has_conflict,
     }
 
 

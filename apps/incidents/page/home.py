@@ -183,4 +183,4 @@ def build_context(
     organisation_id: Any, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
 ) -> dict[str, Any]:
     """Return the template context for the page's fragments."""
-    return {"here": build_overview(UUID(str(organisation_id)), person, visibility), "now": timezone.now()}
+    return {"overview": build_overview(UUID(str(organisation_id)), person, visibility), "now": timezone.now()}

@@ -17,7 +17,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
     """Return the template context for the fragments of an incident's page."""
     entries, has_earlier = get_latest_entries(incident.pk, INTERNAL, oldest_first=oldest_first)
     return {
-        "one": build_situation(incident, person),
+        "situation": build_situation(incident, person),
         "incident": incident,
         "rollbacks": list(
             incident.rollbacks.select_related("question", "requester")
@@ -26,7 +26,7 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
         ),
         "checklists": list(incident.checklists.prefetch_related("items__ticks__person")),
         "entries": entries,
-        "earlier": has_earlier,
+        "has_earlier": has_earlier,
         "oldest_first": oldest_first,
         "now": timezone.now(),
     }

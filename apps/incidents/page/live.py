@@ -25,7 +25,7 @@ def render_overview(key: str, audience: str, *, include_production: bool = True)
     """Render the overview fragments for the organisation whose id is `key`."""
     context = home.build_context(key, visibility=parse_visibility_key(audience.removeprefix(streams.INTERNAL)))
     return render_to_string(
-        "incidents/_home_partials.html", {**context, "streamed": True, "production": include_production}
+        "incidents/_home_partials.html", {**context, "is_streamed": True, "include_production": include_production}
     )
 
 
@@ -51,4 +51,4 @@ def render_incident_oldest_first(key: str, audience: str) -> str:
 
 def _render_incident(key: str, *, oldest_first: bool) -> str:
     context: dict[str, Any] = incident.load_context(key, oldest_first=oldest_first)
-    return render_to_string("incidents/_incident_partials.html", {**context, "streamed": True})
+    return render_to_string("incidents/_incident_partials.html", {**context, "is_streamed": True})

@@ -23,10 +23,10 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     """List an incident's open and completed follow-ups with their evidence."""
     incident, now = get_internal_incident(request, pk), timezone.now()
     follow_ups = list_follow_ups(incident)
-    rows = [{"pledge": follow_up, "late": follow_up.is_late(now)} for follow_up in follow_ups]
+    rows = [{"follow_up": follow_up, "is_late": follow_up.is_late(now)} for follow_up in follow_ups]
     open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
-    context = {"incident": incident, "rows": rows, "left": open_count, "strip": build_header_context(incident)}
-    context["may_read_record"] = may_read_audit_log(request)
+    context = {"incident": incident, "rows": rows, "open_count": open_count, "strip": build_header_context(incident)}
+    context["may_read_audit_log"] = may_read_audit_log(request)
     return render(request, "incidents/promises.html", {**context, "may_lead": may_lead(request.person, incident)})
 
 

@@ -90,5 +90,10 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
 
 def _render_invalid_form(request: Request, incident: Incident, form: Form, action_label: str) -> HttpResponse:
     """Render one of the incident page's forms on a separate page, with its errors."""
-    context = {"incident": incident, "form": form, "deed": action_label, "strip": build_header_context(incident)}
+    context = {
+        "incident": incident,
+        "form": form,
+        "action_label": action_label,
+        "strip": build_header_context(incident),
+    }
     return render(request, "incidents/asked_again.html", context, status=422)

@@ -52,7 +52,7 @@ def home(request: Request) -> HttpResponse:
         return render(request, "incidents/home_outside.html", {"incidents": incidents[:20]})
     cursor = stream.get_latest_seq(request.organisation.pk)
     context = home_page.build_context(request.organisation.pk, request.person, get_internal_visibility(request.person))
-    context |= {"cursor": cursor, "missing": home_page.get_setup_hint(request.person)}
+    context |= {"cursor": cursor, "setup_hint": home_page.get_setup_hint(request.person)}
     return render(request, "incidents/home.html", {**context, "may_declare": may_declare(request.person)})
 
 
@@ -112,7 +112,7 @@ def new_incident(request: Request) -> HttpResponse:
         else:
             show_dst_notes(request, form)
             return redirect(f"{incident.get_absolute_url()}{_build_triage_query(request)}")
-    context = {"form": form, "judgement": next_steps.get_triage_context(request.organisation.pk, form_data)}
+    context = {"form": form, "triage": next_steps.get_triage_context(request.organisation.pk, form_data)}
     return render(request, "incidents/new.html", context, status=422 if form.errors else 200)
 
 
@@ -134,7 +134,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     oldest_first = request.GET.get("order") == "oldest"
     context = incident_page.build_context(incident, request.person, oldest_first=oldest_first)
     extra_context = {
-        "around": get_related_info(incident, request.person),
+        "related_info": get_related_info(incident, request.person),
         "may_lead": may_lead(request.person, incident),
         "rights": get_permissions(request.person),
         "note_form": NoteForm(auto_id="note_%s"),
@@ -145,7 +145,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
         "resolve_form": ResolveForm(auto_id="resolve_%s"),
         "reopen_form": ReopenForm(auto_id="reopen_%s"),
     }
-    header = build_header_context(incident, "incident", context["one"])
+    header = build_header_context(incident, "incident", context["situation"])
     return render(request, "incidents/incident.html", {**context, **extra_context, "strip": header, "cursor": cursor})
 
 
@@ -167,7 +167,7 @@ def next_step_fragment(request: Request, pk: UUID) -> HttpResponse:
     return render(
         request,
         "incidents/_next.html",
-        {"next": build_situation(get_internal_incident(request, pk), request.person).next},
+        {"next_step": build_situation(get_internal_incident(request, pk), request.person).next},
     )
 
 
@@ -176,7 +176,9 @@ def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Render the chart with its readings and the elapsed time."""
     current_situation = build_situation(get_internal_incident(request, pk))
     return render(
-        request, "incidents/_picture_again.html", {"one": current_situation, "incident": current_situation.incident}
+        request,
+        "incidents/_picture_again.html",
+        {"situation": current_situation, "incident": current_situation.incident},
     )
 
 
@@ -221,7 +223,7 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
     incident, note, anyway = get_internal_incident(request, pk), request.POST.get("note", ""), "anyway" in request.POST
     may_need_confirmation = not anyway and incident.resolved_at is None and may_lead(request.person, incident)
     if may_need_confirmation and (breaches := describe_breaches(incident.environment)):
-        context = {"incident": incident, "note": note, "broken": breaches}
+        context = {"incident": incident, "note": note, "breaches": breaches}
         return render(request, "incidents/resolve_anyway.html", context, status=409)
     lifecycle.resolve(incident, by=request.person, note=note, anyway=anyway)
     return _redirect_with_success(request, pk, "The incident is resolved.")

@@ -61,8 +61,8 @@ def note_detail(request: Request, pk: UUID, one: UUID) -> HttpResponse:
     ).order_by("-seq")
     context = {
         "incident": incident,
-        "kept": note,
-        "said": history,
+        "note": note,
+        "history": history,
         "form": form,
         "strip": build_header_context(incident, "timeline"),
     }

@@ -50,9 +50,9 @@ def update_clients(request: Request) -> HttpResponse:
 
 def _render_settings_page(request: Request, severities_form: SeveritiesForm, clients_form: ClientsForm) -> HttpResponse:
     context = {
-        "severities": severities_form,
+        "severities_form": severities_form,
         "clients_form": clients_form,
-        "meanings": incident_terms.list_severity_definitions(request.organisation.pk),
+        "severity_definitions": incident_terms.list_severity_definitions(request.organisation.pk),
         "clients": incident_terms.list_clients(request.organisation.pk),
         "may_administer": may(request.person, ADMINISTER),
     }

@@ -102,7 +102,7 @@ def get_declaration_context(organisation_id: UUID, params: Mapping[str, Any]) ->
     """Return the context of `_judged.html` for an incident being declared: the form and the assessed severity."""
     matrix = get_decision_matrix(organisation_id)
     form = TriageForm(params, matrix=matrix, known=Symptoms())
-    return {"form": form, "judged": assess(matrix, form.answers) if form.is_bound else Assessment()}
+    return {"form": form, "assessment": assess(matrix, form.answers) if form.is_bound else Assessment()}
 
 
 def _select_threshold(thresholds: Sequence[float], amount: float | None) -> str:

@@ -62,7 +62,7 @@ def _render_with_error(request: Request, rollback: Rollback, error_message: str,
     """Render the page again with the error and the submitted values."""
     messages.error(request, error_message)
     context = build_viewer_context(request, get_rollback_or_404(request, rollback.pk), request.POST)
-    context = {**context, "missing": field, "cursor": stream.get_latest_seq(rollback.organisation_id)}
+    context = {**context, "error_field": field, "cursor": stream.get_latest_seq(rollback.organisation_id)}
     return render(request, "rollbacks/detail.html", context, status=422)
 
 
@@ -80,8 +80,8 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
     diff = _describe_production_change(rollback) if is_same_plan else compare_plans(viewed_plan, rollback.plan)
     context = {
         "rollback": rollback,
-        "read": viewed_hash,
-        "same": is_same_plan,
+        "viewed_hash": viewed_hash,
+        "is_same_plan": is_same_plan,
         "strip": build_header_context(rollback.incident),
         **diff,
     }

@@ -33,7 +33,11 @@ def advice_page(request: Request, incident: UUID) -> HttpResponse:
     return render(
         request,
         "rollbacks/advice.html",
-        {**_build_context(request, visible_incident), "strip": build_header_context(visible_incident), "own": True},
+        {
+            **_build_context(request, visible_incident),
+            "strip": build_header_context(visible_incident),
+            "is_standalone": True,
+        },
     )
 
 
@@ -73,10 +77,10 @@ def _build_context(request: Request, incident: Incident) -> dict[str, Any]:
     return {
         "incident": incident,
         "form": form,
-        "advised": assess_incident(incident, form.answers),
+        "incident_advice": assess_incident(incident, form.answers),
         "may_propose": may_propose(request.person, incident.environment),
         "may_lead": may_lead(request.person, incident),
-        "own": request.GET.get("own") == "1",
+        "is_standalone": request.GET.get("own") == "1",
     }
 
 

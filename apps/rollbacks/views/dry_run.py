@@ -34,8 +34,8 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     context = {
         "revision": revision,
         "incidents": incidents,
-        "chosen": selected_incident,
-        "trial": simulation,
+        "selected_incident": selected_incident,
+        "dry_run": simulation,
         **build_editor_header_context(playbook, "try", request.person),
     }
     return render(request, "rollbacks/trial.html", context)

@@ -77,10 +77,10 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
     viewed_hash = request.GET.get("plan_hash", "")
     if viewed_hash and viewed_hash != run.plan_hash:
         stale_ballot = {
-            "may": False,
-            "asker": False,
-            "changed": viewed_hash,
-            "because": "The plan changed while you read.",
+            "can_vote": False,
+            "is_requester": False,
+            "outdated_hash": viewed_hash,
+            "status_text": "The plan changed while you read.",
         }
         context["ballot"] = {**context["ballot"], **stale_ballot}
     return render(request, "rollbacks/_ballot_again.html", context)

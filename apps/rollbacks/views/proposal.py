@@ -70,7 +70,7 @@ def new_rollback(request: Request) -> HttpResponse:
         except (InvalidInputError, ApplicationError) as error:
             messages.error(request, error.message)
     status = 422 if request.method == "POST" else 200
-    context = {**_build_context(request, incident, selected), "choice": playbook_form}
+    context = {**_build_context(request, incident, selected), "playbook_form": playbook_form}
     return render(request, "rollbacks/new.html", context, status=status)
 
 
@@ -140,24 +140,26 @@ def _build_context(
         "incident": incident,
         "strip": build_header_context(incident),
         "kind": kind,
-        "unfit": list_unavailable(incident, kind),
-        "chosen": selected,
-        "stale": upkeep.list_current_stale_reasons(selected[0]) if selected else [],
+        "unavailable_playbooks": list_unavailable(incident, kind),
+        "selected_playbook": selected,
+        "stale_reasons": upkeep.list_current_stale_reasons(selected[0]) if selected else [],
         "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
-        "wanted": target_id,
-        "taken_back": [candidate.deployment.version for candidate in targets if candidate.deployment.taken_back_by],
+        "selected_target_id": target_id,
+        "rolled_back_versions": [
+            candidate.deployment.version for candidate in targets if candidate.deployment.taken_back_by
+        ],
         "reason": request.POST.get("reason", ""),
-        "schema": schema_verdicts.get(target_id),
+        "schema_verdict": schema_verdicts.get(target_id),
         "steps": _preview_steps(selected[1], incident, request, schema_verdicts.get(target_id), reverted)
         if selected
         else [],
         "inputs": _build_input_fields(incident, selected[1], request) if selected else [],
-        "zone": timezone.get_current_timezone_name(),
-        "agreement": _preview_approval(*selected, incident, request, reverted) if selected else None,
-        "other": _find_unfinished_run(incident),
-        "ahead": find_run_ahead(Rollback(environment=incident.environment), timezone.now()),
-        "window": find_window(environment.live) if kind == "rollback" else None,
-        "taken": _list_conflicting_reservations(selected[1], incident, request) if selected else [],
+        "time_zone": timezone.get_current_timezone_name(),
+        "approval_preview": _preview_approval(*selected, incident, request, reverted) if selected else None,
+        "unfinished_run": _find_unfinished_run(incident),
+        "run_ahead": find_run_ahead(Rollback(environment=incident.environment), timezone.now()),
+        "maintenance_window": find_window(environment.live) if kind == "rollback" else None,
+        "reservations": _list_conflicting_reservations(selected[1], incident, request) if selected else [],
     }
 
 
@@ -231,14 +233,14 @@ def _preview_approval(
         incident=incident,
     )
     return {
-        "nobody": policy_decision.needs_no_approval,
-        "unreached": None
+        "needs_no_approval": policy_decision.needs_no_approval,
+        "unreachable": None
         if policy_decision.needs_no_approval
         else find_unreachable(approval_request, expand_slots(policy_decision.demand)),
-        "who": describe_requirement(policy_decision.demand, get_role_names(incident.organisation_id)),
-        "because": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
-        "due": policy_decision.due_minutes,
-        "ends": policy_decision.expires_minutes,
+        "approvers": describe_requirement(policy_decision.demand, get_role_names(incident.organisation_id)),
+        "explanation": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
+        "due_minutes": policy_decision.due_minutes,
+        "expires_minutes": policy_decision.expires_minutes,
     }
 
 
@@ -268,7 +270,7 @@ def _build_input_fields(incident: Incident, definition: Definition, request: Req
     backups = backup_choices.fetch_backups(incident.environment, definition)
     return [
         {
-            "wanted": input_spec,
+            "spec": input_spec,
             "value": _get_input_text(input_spec, request),
             "backups": backups.get(input_spec.name, []),
         }

@@ -90,39 +90,41 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "rollback": rollback,
         "incident": rollback.incident,
         "plan": plan,
-        "picture": health,
-        "window": find_window(suspect),
+        "chart": health,
+        "maintenance_window": find_window(suspect),
         "before_start": rollback.approved_at is None,
-        "under_way": rollback.state in ACTIVE_STATES,
-        "over": rollback.state in FINAL_STATES,
+        "is_active": rollback.state in ACTIVE_STATES,
+        "is_finished": rollback.state in FINAL_STATES,
         "steps": annotate_cleanup(build_step_rows(rollback, steps, plan, approval_card["names"]), active_toggles),
-        "on_now": active_toggles,
-        "standing": summarise_effects(steps),
-        "waits_for": get_uninterruptible_notice(steps, plan),
-        "nobody_called": _get_notification_failure(rollback),
-        "ahead": find_run_ahead(rollback, now),
-        "step_now": find_current_step(rollback, steps, active_toggles),
-        "done": sum(step.state in DONE_STEP_STATES for step in steps),
+        "active_toggles": active_toggles,
+        "effect_summary": summarise_effects(steps),
+        "uninterruptible_notice": get_uninterruptible_notice(steps, plan),
+        "notification_failure": _get_notification_failure(rollback),
+        "run_ahead": find_run_ahead(rollback, now),
+        "current_step": find_current_step(rollback, steps, active_toggles),
+        "done_step_count": sum(step.state in DONE_STEP_STATES for step in steps),
         **_changes_context(rollback, changes),
         "stages": list_stage_rows(rollback),
-        "go_on": find_fallback(rollback, plan, steps),
+        "fallback": find_fallback(rollback, plan, steps),
         "title": rollback.question.title,
-        "lead": _failure(rollback, steps, changes)
+        "status_summary": _failure(rollback, steps, changes)
         or _format_status_summary(rollback, steps, traffic_steps, health, blocker),
-        "served": _get_rollout_progress(traffic_steps),
+        "rollout_progress": _get_rollout_progress(traffic_steps),
         "pin": _get_active_pin(rollback),
         "freezes": freezes,
-        "frozen_elsewhere": frozen_steps,
-        "workers": worker_count,
+        "frozen_steps": frozen_steps,
+        "worker_count": worker_count,
         "forward_url": reverse("rollbacks:forward", args=[rollback.environment_id]),
         "entries": list_run_entries(rollback, plan),
-        "card": approval_card,
-        "loosened": describe_recent_changes(rollback.organisation_id) if rollback.question.state == "open" else [],
-        "questions": _list_step_approval_cards(rollback, steps),
+        "approval_card": approval_card,
+        "control_changes": describe_recent_changes(rollback.organisation_id)
+        if rollback.question.state == "open"
+        else [],
+        "step_approval_cards": _list_step_approval_cards(rollback, steps),
         "checklists": rollback.incident.checklists.prefetch_related("items__ticks__person"),
         "now": now,
         **_build_plan_context(rollback, plan, steps, approval_card["names"], changes_release=changes_release),
-        "ways": list_alternatives(
+        "alternatives": list_alternatives(
             rollback, plan, health, estimate_duration(steps), recovery_at, changes_release=changes_release
         ),
         **_build_source_context(rollback, plan, health, changes_release=changes_release),
@@ -141,17 +143,17 @@ def _build_plan_context(
 ) -> dict[str, Any]:
     return {
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]],
-        "goal": formatting.build_version_box(rollback.target, "To", is_target=True) if changes_release else None,
-        "cells": formatting.build_impact_cells(plan, rollback),
-        "schema": schema_compatibility.get_plan_verdict(plan),
-        "airlocks": formatting.list_destructive_previews(plan),
-        "way_out": formatting.list_exit_options(plan),
+        "target_box": formatting.build_version_box(rollback.target, "To", is_target=True) if changes_release else None,
+        "impact_cells": formatting.build_impact_cells(plan, rollback),
+        "schema_verdict": schema_compatibility.get_plan_verdict(plan),
+        "destructive_previews": formatting.list_destructive_previews(plan),
+        "exit_options": formatting.list_exit_options(plan),
         "plan_stages": formatting.build_stage_rows(plan),
-        "takes": estimate_duration(steps),
+        "estimated_duration": estimate_duration(steps),
         "findings": [
             {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
         ],
-        "stale": rollback.state == "awaiting_approval" and rollback.is_stale_in(rollback.environment),
+        "is_stale": rollback.state == "awaiting_approval" and rollback.is_stale_in(rollback.environment),
     }
 
 
@@ -162,8 +164,8 @@ def _build_source_context(
     keeps_release = not changes_release and not any(_can_change_release(spec) for spec in plan["steps"])
     label = _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release)
     return {
-        "release_stays": keeps_release,
-        "source": {
+        "keeps_release": keeps_release,
+        "source_box": {
             **formatting.build_version_box(rollback.previous, label),
             **(_build_error_note(health) if rollback.approved_at is None else {}),
         },
@@ -197,10 +199,10 @@ def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, Any]:
     deadline, ended_at = get_recovery_deadline(rollback.incident), recovery_at or rollback.incident.resolved_at
     marks = [{"at": rollback.approved_at, "label": "approved"}] if rollback.approved_at else []
     return {
-        "ends_at": deadline,
+        "recovery_deadline": deadline,
         "rail_now": min(ended_at or now, deadline),
-        "rail_word": "in order" if recovery_at else "resolved" if ended_at else "now",
-        "counting": ended_at is None and now < deadline,
+        "rail_label": "in order" if recovery_at else "resolved" if ended_at else "now",
+        "is_counting_down": ended_at is None and now < deadline,
         "rail_marks": marks,
         "target_at": get_recovery_target_at(rollback),
     }
@@ -219,7 +221,7 @@ def render_fragments(key: str, audience: str) -> str:
     # reload.
     cursor = stream.get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
     rollback = with_page_relations(Rollback.objects.all()).get(pk=key)
-    return render_to_string("rollbacks/_partials.html", {**build_shared_context(rollback), "seen": cursor})
+    return render_to_string("rollbacks/_partials.html", {**build_shared_context(rollback), "stream_cursor": cursor})
 
 
 _incident_id_cache: dict[str, str] = {}

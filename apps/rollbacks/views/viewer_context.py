@@ -56,20 +56,20 @@ def build_ballot(
     )
     recently_authenticated, role_labels = has_recent_sign_in(request), card["names"]
     return {
-        "may": can_vote,
-        "because": _describe_pending_approvers(card) if has_voted else permission.reason,
-        "asker": person.pk == rollback.requester_id and rollback.state == "awaiting_approval",
-        "unasked": needs_no_approver,
+        "can_vote": can_vote,
+        "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
+        "is_requester": person.pk == rollback.requester_id and rollback.state == "awaiting_approval",
+        "needs_no_approver": needs_no_approver,
         "role": role_labels.get(approver_slot[1], approver_slot[1]) if approver_slot else "",
-        "number": approval_count + 1,
-        "needed": required_count,
-        "last": approval_count + 1 == required_count,
-        "fresh": recently_authenticated,
-        "ways": get_methods(request.user) if can_vote and not recently_authenticated else None,
-        "asks": can_vote and bool(approval_request.confirm or not recently_authenticated),
-        "deed": build_run_title(rollback, plan).short,
-        "voted": has_voted,
-        "alone": person.organisation.break_glass_allowed,
+        "vote_number": approval_count + 1,
+        "required_count": required_count,
+        "is_last_vote": approval_count + 1 == required_count,
+        "has_recent_sign_in": recently_authenticated,
+        "reauth_methods": get_methods(request.user) if can_vote and not recently_authenticated else None,
+        "needs_input": can_vote and bool(approval_request.confirm or not recently_authenticated),
+        "action_label": build_run_title(rollback, plan).short,
+        "has_voted": has_voted,
+        "break_glass_allowed": person.organisation.break_glass_allowed,
         "may_work_alone": person.pk == rollback.requester_id
         and approval_request.state == "open"
         and may_work_alone(person),
@@ -88,18 +88,22 @@ def get_available_actions(
     """Return whether the viewer may pause, resume or cancel now, with a reason if not."""
     permission = permissions.may_operate(person, rollback)
     if not permission:
-        return {"because": permission.reason if rollback.state in ACTIVE_STATES else ""}
+        return {"denial_reason": permission.reason if rollback.state in ACTIVE_STATES else ""}
     cancel_permission = permissions.can_cancel(rollback)
     approval_expired = rollback.pause_requested and paused_runs.is_approval_expired(rollback, database_now())
     awaits_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
     return {
         "pause": bool(permissions.can_pause(rollback)),
         "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
-        "again": approval_expired and bool(permissions.may_propose(person, rollback)),
-        "held": APPROVAL_EXPIRED_MESSAGE if approval_expired else RESUME_APPROVAL_MESSAGE if awaits_approval else "",
+        "replan": approval_expired and bool(permissions.may_propose(person, rollback)),
+        "resume_notice": APPROVAL_EXPIRED_MESSAGE
+        if approval_expired
+        else RESUME_APPROVAL_MESSAGE
+        if awaits_approval
+        else "",
         "cancel": bool(cancel_permission),
-        "because": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
-        "words": f"Cancel now: {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        "denial_reason": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
+        "cancel_summary": f"Cancel now: {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
         if cancel_permission and rollback.state in ACTIVE_STATES
         else "",
     }
@@ -179,10 +183,10 @@ def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     return {
         "rollback": rollback,
-        "standing": summary,
-        "step_now": find_current_step(rollback, steps, active_toggles),
-        "cancel": build_cancel_dialog(rollback, rows, summary),
-        "can": get_available_actions(rollback, person, rows, summary),
+        "effect_summary": summary,
+        "current_step": find_current_step(rollback, steps, active_toggles),
+        "cancel_dialog": build_cancel_dialog(rollback, rows, summary),
+        "actions": get_available_actions(rollback, person, rows, summary),
     }
 
 
@@ -193,10 +197,12 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
     incident_strip = build_header_context(rollback.incident)
     return {
         **shared_context,
-        "cancel": build_cancel_dialog(rollback, shared_context["steps"], shared_context["standing"]),
-        "ballot": build_ballot(rollback, request, shared_context["card"], shared_context["plan"]),
-        "can": get_available_actions(rollback, request.person, shared_context["steps"], shared_context["standing"]),
-        "given": {
+        "cancel_dialog": build_cancel_dialog(rollback, shared_context["steps"], shared_context["effect_summary"]),
+        "ballot": build_ballot(rollback, request, shared_context["approval_card"], shared_context["plan"]),
+        "actions": get_available_actions(
+            rollback, request.person, shared_context["steps"], shared_context["effect_summary"]
+        ),
+        "submitted": {
             "accepts": submitted.getlist("accepts") if submitted else [],
             "confirm": submitted.get("confirm", "") if submitted else "",
             "note": submitted.get("note", "") if submitted else "",

@@ -142,8 +142,8 @@ def test_crash_looping_release_is_rolled_back(scenario: Scenario, shop: Shop, se
     assert f'data-stuck="{stuck.pk}"' in service_page.text
     assert "CrashLoopBackOff" in client.get(scenario.incident.get_absolute_url()).text
     form = client.get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})
-    assert form.context["wanted"] == str(good.pk)
-    assert not client.get(reverse("rollbacks:detail", args=[rollback.pk])).context["stale"]
+    assert form.context["selected_target_id"] == str(good.pk)
+    assert not client.get(reverse("rollbacks:detail", args=[rollback.pk])).context["is_stale"]
 
     run = scenario.run(scenario.approve(rollback))
     assert shop.get_image() == BAD_IMAGE
