@@ -30,7 +30,7 @@ def audit_log_page(request: entries.OrganisationRequest) -> HttpResponse:
     context: dict[str, Any] = {
         "verification": verdict.of(request.organisation) if verdict and verdict.records else None,
         "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
-        "pages": {"onward_url": older_url, "back_url": _build_query_string(request, "") if before else ""},
+        "pages": {"next_url": older_url, "previous_url": _build_query_string(request, "") if before else ""},
         "filters": filters,
         "is_filtered": any(filters.values()),
     }

@@ -1,10 +1,11 @@
-"""The audit log page shows each organisation only its own verification status."""
+"""The audit log page: per-organisation verification status, and pagination."""
 
 from __future__ import annotations
 
 from django.test import Client
 
 from apps.accounts.models import Organisation
+from apps.timeline import views
 from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -35,3 +36,8 @@ def test_tampering_warning_is_shown_only_to_affected_organisation(audited_org: O
     assert "was verified" not in get_audit_page(audited_org)
     assert "was changed from outside" not in get_audit_page(other_org)
     assert "was verified" in get_audit_page(other_org)
+
+
+def test_long_audit_log_links_to_earlier_events(audited_org: Organisation) -> None:
+    forging.record_events(audited_org, views.PAGE_SIZE + 1)
+    assert "Show earlier" in get_audit_page(audited_org)
