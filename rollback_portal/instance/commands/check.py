@@ -46,6 +46,7 @@ class Check:
 CHECKS = (
     Check("format", "-m ruff format --check ."),
     Check("lint", "-m ruff check ."),
+    Check("names", "-m tests.conventions.naming"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
     Check("types", "-m mypy"),
     Check(

@@ -1,0 +1,41 @@
+"""Banned names that must stay, by file, because they are stored or released. Do not add names for new code."""
+
+EXEMPT_NAMES: dict[str, set[str]] = {
+    # Database columns.
+    "apps/accounts/models.py": {"because"},
+    "apps/approvals/models.py": {"because", "deed"},
+    "apps/communications/chat_models.py": {"said"},
+    "apps/communications/maintenance_models.py": {"given"},
+    "apps/communications/models.py": {"way"},
+    "apps/deployments/models.py": {"found"},
+    "apps/detection/models.py": {"told"},
+    "apps/postmortems/models.py": {"chosen"},
+    # Enum members named after their stored or released value.
+    "apps/drills/models.py": {"TROUBLE"},
+    "apps/playbooks/documents/line_report.py": {"KEPT"},
+    "apps/rollbacks/states.py": {"ASKED"},
+    # Attributes named after their key in stored JSON.
+    "apps/rollbacks/advice/ranking.py": {"way"},
+    "apps/rollbacks/planning/applicable_steps.py": {"because"},
+    "apps/rollbacks/planning/schema_compatibility.py": {"because"},
+    "apps/timeline/anchors/webhooks.py": {"trouble"},
+    # API schemas and fields.
+    "apps/approvals/api/rules.py": {"Asked", "because"},
+    "apps/deployments/api/reservations.py": {"Wish"},
+    "apps/playbooks/api/documents.py": {"wish"},
+    "apps/playbooks/api/matrix.py": {"Told", "Trouble"},
+    "apps/postmortems/api.py": {"Chosen", "chosen"},
+    "apps/rollbacks/api/advice.py": {"way"},
+    # Form fields.
+    "apps/approvals/views/rule_forms.py": {"because"},
+    "apps/communications/views/chat.py": {"mine"},
+    "apps/communications/views/personal_messages.py": {"ways"},
+    "apps/playbooks/editor/forms.py": {"wish"},
+    "apps/postmortems/forms.py": {"chosen"},
+    # The SDK's released interface, and its implementations.
+    "apps/providers/adapters/github/provider.py": {"standing"},
+    "apps/providers/adapters/jira/provider.py": {"standing"},
+    "apps/providers/adapters/linear/provider.py": {"standing"},
+    "rollback_portal/sdk/api_client.py": {"shown"},
+    "rollback_portal/sdk/shared/trackers.py": {"standing"},
+}
