@@ -100,7 +100,7 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
 @pytest.mark.django_db(transaction=True)
 def test_phone_reminders_respect_severity_closed_requests_and_preferences(provider_simulators, incident, ian, mia):
     approval_request = request_approval(incident, ian)
-    preferences.update_preferences(mia, ways=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
+    preferences.update_preferences(mia, channels=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
     remind(approval_request, by=ian)
     assert list(Notice.objects.filter(way__in=["text", "call"]).values_list("way", flat=True)) == ["call"]
     questions.void(approval_request, by=ian, reason="not needed")

@@ -59,9 +59,9 @@ def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
     openapi_extra=import_api.OPENAPI_REQUEST_BODY,
     summary="Bring a list of days off",
 )
-def bring_holidays(request: Request, asked: Query[import_api.BringingDays]) -> dict[str, Any]:
+def bring_holidays(request: Request, query: Query[import_api.BringingDays]) -> dict[str, Any]:
     """Accepts `text/calendar`, or a table with the columns day, until, name and worked. Existing days are kept."""
-    return import_api.handle_import(request, HOLIDAY_IMPORTER, asked)
+    return import_api.handle_import(request, HOLIDAY_IMPORTER, query)
 
 
 def _serialize_calendar(calendar: BusinessCalendar) -> dict[str, Any]:

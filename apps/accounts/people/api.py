@@ -99,9 +99,9 @@ class BringingPeople(import_api.Bringing):
 @router.post(
     "/people/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Bring a list of people"
 )
-def bring_people(request: Request, asked: Query[BringingPeople]) -> dict[str, Any]:
+def bring_people(request: Request, query: Query[BringingPeople]) -> dict[str, Any]:
     """Columns: email, name, roles and phone, in any order. Invitation emails are sent only with `invite`."""
-    return import_api.handle_import(request, PEOPLE_IMPORTER, asked)
+    return import_api.handle_import(request, PEOPLE_IMPORTER, query)
 
 
 @router.get("/people/{id}", response=PersonAnswer, summary="One person")

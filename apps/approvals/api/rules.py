@@ -177,11 +177,11 @@ def create_rule_retirement(request: Request, id: str) -> Status:
 @router.get(
     "/authority", response=dict, summary="Check approvers: who could approve something, and can they be reached"
 )
-def get_authority(request: Request, asked: Query[Asked]) -> dict[str, Any]:
+def get_authority(request: Request, query: Query[Asked]) -> dict[str, Any]:
     """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
-    environment = _resolve_environment(request, asked.service or "", asked.environment or "")
-    params = {**asked.model_dump(), "impacts": [asked.impact] if asked.impact else []}
+    environment = _resolve_environment(request, query.service or "", query.environment or "")
+    params = {**query.model_dump(), "impacts": [query.impact] if query.impact else []}
     preview = approver_preview.build_preview(
         request.organisation, approver_preview.parse_query(request.organisation, params, environment)
     )

@@ -18,10 +18,10 @@ from apps.timeline.exceptions import InvalidInputError
 
 @transaction.atomic
 def update_preferences(
-    person: Person, *, ways: Collection[str], quiet_from: time | None, quiet_until: time | None
+    person: Person, *, channels: Collection[str], quiet_from: time | None, quiet_until: time | None
 ) -> Person:
-    """Set the person's enabled channels (`ways`) and quiet hours. Raises InvalidInputError."""
-    if unknown := set(ways) - set(PersonalChannel.values):
+    """Set the person's enabled channels and quiet hours. Raises InvalidInputError."""
+    if unknown := set(channels) - set(PersonalChannel.values):
         raise InvalidInputError(
             f"There is no way called “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways"
         )
@@ -34,7 +34,7 @@ def update_preferences(
             "Quiet hours end at another time than they begin. Nothing was changed.", field="quiet_until"
         )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
-    person.ways_off = sorted(set(PersonalChannel.values) - set(ways))
+    person.ways_off = sorted(set(PersonalChannel.values) - set(channels))
     person.quiet_from, person.quiet_until = quiet_from, quiet_until
     person.save(update_fields=["ways_off", "quiet_from", "quiet_until"])
     return person

@@ -74,7 +74,8 @@ def save_notification_settings(request: Request) -> HttpResponse:
                 phone = form.cleaned_data.pop("phone")
                 if "phone" in request.POST:  # clients that omit the field leave it unchanged
                     lifecycle.change_contact(request.person, phone=phone, by=request.person)
-                preferences.update_preferences(request.person, **form.cleaned_data)
+                channels = form.cleaned_data.pop("ways")
+                preferences.update_preferences(request.person, channels=channels, **form.cleaned_data)
         except InvalidInputError as error:
             form.add_error(error.extra.get("field"), error.message)
         else:

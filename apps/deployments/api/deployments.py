@@ -247,11 +247,11 @@ class BringingDeployments(lists.BringingDays):
     openapi_extra=lists.OPENAPI_REQUEST_BODY,
     summary="Bring a list of deployments",
 )
-def bring_deployments(request: Request, asked: Query[BringingDeployments]) -> dict[str, Any]:
+def bring_deployments(request: Request, query: Query[BringingDeployments]) -> dict[str, Any]:
     """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
-    _, environment = resolve_scope(request, asked.service, asked.environment)
+    _, environment = resolve_scope(request, query.service, query.environment)
     return lists.handle_import(
-        request, DEPLOYMENT_IMPORT, asked, scope=rest_api.WRITE, environment=environment.pk if environment else None
+        request, DEPLOYMENT_IMPORT, query, scope=rest_api.WRITE, environment=environment.pk if environment else None
     )
 
 
@@ -276,12 +276,12 @@ def create_verdict(request: Request, id: str, body: Verdict) -> Status:
 
 
 @router.get("/gate", response=GateAnswer, by_alias=True, summary="May this version go out?")
-def ask_gate(request: Request, asked: Query[GateQuestion]) -> dict[str, Any]:
+def ask_gate(request: Request, query: Query[GateQuestion]) -> dict[str, Any]:
     """For deploy pipelines. Returns `pass` and every reason that blocks the release."""
-    service = resolve_service(request, asked.service)
-    environment = resolve_environment(request, service, asked.environment)
+    service = resolve_service(request, query.service)
+    environment = resolve_environment(request, service, query.environment)
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
-    verdict = gate.evaluate_gate(service, environment, asked.version, asked.commit)
+    verdict = gate.evaluate_gate(service, environment, query.version, query.commit)
     return {"pass": verdict.passes, "reasons": list(verdict.reasons)}
 
 

@@ -32,9 +32,9 @@ class NewDecision(Told):
 
 
 @router.get("/incidents/{id}/advice", response=dict, summary="What to do about an incident, and why")
-def get_advice(request: Request, id: str, told: Query[Told]) -> dict[str, Any]:
+def get_advice(request: Request, id: str, query: Query[Told]) -> dict[str, Any]:
     """Returns the severity from the decision matrix and the ranked options, the recommended one first. Read-only."""
-    return as_json(_assess(request, id, told))
+    return as_json(_assess(request, id, query))
 
 
 @router.post("/incidents/{id}/decisions", response={201: dict}, summary="Record what is decided, and why")

@@ -79,7 +79,7 @@ CONFLICT_RETRY_SECONDS = 0.2
 shutting_down = threading.Event()  # another worker resumes the run
 
 
-class StopAdvancing(Exception):
+class StopAdvancingError(Exception):
     """Control flow: release the lease. `wake_in` is in seconds; None means that only a user action wakes the run."""
 
     def __init__(self, wake_in: float | None) -> None:
@@ -102,7 +102,7 @@ def advance(rollback_id: UUID) -> bool:
                 with suppress(StaleStateError):
                     _advance_once(leased_run)
             wake_in = NO_DELAY
-    except StopAdvancing as stop:
+    except StopAdvancingError as stop:
         wake_in = stop.wake_in
     except (LeaseLostError, attempts.CommitUnknownError):
         return True
@@ -156,7 +156,7 @@ def _advance_once(leased_run: LeasedRun) -> None:
     run = leased_run.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
         if not admission.try_admit(leased_run):
-            raise StopAdvancing(QUEUE_POLL_SECONDS)
+            raise StopAdvancingError(QUEUE_POLL_SECONDS)
         if not run.pause_requested:
             step_start.begin_run(leased_run)
             return
@@ -184,7 +184,7 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
             verifier.fail_step(leased_run, position, message)
         case AskOperator(position, reason):
             run_end.ask_operator(leased_run, position, reason)
-            raise StopAdvancing(None)
+            raise StopAdvancingError(None)
         case Undo(position, part):
             _send_part(leased_run, position, part, "compensate")
         case VerifyUndo(position):
@@ -194,16 +194,16 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
             run_end.start_compensation(leased_run)
         case Finish(state, reason):
             run_end.finish(leased_run, state, reason)
-            raise StopAdvancing(None)
+            raise StopAdvancingError(None)
         case Wait(until):
-            raise StopAdvancing(max(0.2, (until - database_now()).total_seconds()))
+            raise StopAdvancingError(max(0.2, (until - database_now()).total_seconds()))
         case Idle():
-            raise StopAdvancing(None)
+            raise StopAdvancingError(None)
 
 
 def _stop_if_delayed(delay_seconds: float) -> None:
     if delay_seconds > NO_DELAY:
-        raise StopAdvancing(delay_seconds)
+        raise StopAdvancingError(delay_seconds)
 
 
 def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> None:
@@ -216,7 +216,7 @@ def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> No
         _execute_decision(fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift))), leased_run)
     except attempts.FrozenError:
         run_end.record_blocked_by_freeze(leased_run)
-        raise StopAdvancing(FREEZE_POLL_SECONDS)
+        raise StopAdvancingError(FREEZE_POLL_SECONDS)
     except attempts.RunStateChangedError:
         return  # paused or cancelled; the next read decides
 

@@ -24,7 +24,7 @@ _CHANNEL_ID_RE = re.compile(r"[CGD][A-Z0-9]{2,}\Z")
 class SearchStatus(StrEnum):
     """The outcome of searching a channel for our message."""
 
-    FOUND = "found"
+    PRESENT = "found"
     ABSENT = "absent"
     TWIN = "twin"  # same text but no metadata: may or may not be ours
     UNREADABLE = "unreadable"
@@ -40,7 +40,7 @@ class SearchResult:
 
     def as_observation(self) -> Observation:
         """Convert to an observation. An ambiguous match counts as unreadable, to prevent a duplicate post."""
-        if self.status is SearchStatus.FOUND:
+        if self.status is SearchStatus.PRESENT:
             return Observation(ObservedState.DESIRED, self.reason, {"message": "posted"}, {"ts": self.ts})
         if self.status is SearchStatus.ABSENT:
             return Observation(ObservedState.OTHER, self.reason, {"message": "absent"})
@@ -117,7 +117,7 @@ def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchRes
     fallback = SearchResult(SearchStatus.ABSENT, "No message with our marker is there.")
     for message in messages:
         if _get_marker(message) == marker:
-            return SearchResult(SearchStatus.FOUND, "The message is there.", str(dig(message, "ts") or ""))
+            return SearchResult(SearchStatus.PRESENT, "The message is there.", str(dig(message, "ts") or ""))
         if normalise_text(dig(message, "text")) == normalise_text(text) and not dig(message, "metadata"):
             reason = "A message with this text, but without a marker, is there: it may be ours or not."
             fallback = SearchResult(SearchStatus.TWIN, reason, str(dig(message, "ts") or ""))
