@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,6 +11,7 @@ from django.db.models import TextChoices
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks.models import Step
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepState
 
 CHANGING_KINDS = ("action", "human")
@@ -44,7 +45,7 @@ class Change:
         return {"position": self.position, "name": self.name, "effect": self.effect.value, "parts": list(self.parts)}
 
 
-def get_changes(steps: Sequence[Step], plan: Mapping[str, Any]) -> list[Change]:
+def get_changes(steps: Sequence[Step], plan: PlanDocument) -> list[Change]:
     """Return the effect of every step except checks, approval gates and messages."""
     planned = {entry["position"]: entry for entry in plan["steps"]}
     changes = {
@@ -107,7 +108,7 @@ def has_run(step: Step) -> bool:
     return bool(step.attempts.all()) if step.kind == "action" else step.started_at is not None
 
 
-def _get_change(step: Step, planned: Mapping[str, Any]) -> Change:
+def _get_change(step: Step, planned: StepSpec) -> Change:
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]

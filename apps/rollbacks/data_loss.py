@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
@@ -12,6 +11,7 @@ from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
 from apps.rollbacks.states import StepState
 from rollback_portal.sdk.contract import Risk
 
@@ -33,7 +33,7 @@ def get_losses(run: Any) -> list[str]:
     """Return the losses of a run from `prefetch_loss_data`. Those that may not have happened are marked."""
     if run.incomplete_plan is None or not run.loss_steps:
         return list(run.question.losses)
-    return _losses_of_steps(run.loss_steps, json.loads(bytes(run.incomplete_plan)))
+    return _losses_of_steps(run.loss_steps, parse_plan(run.incomplete_plan))
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
@@ -49,7 +49,7 @@ def _is_incomplete(run_field: str) -> Exists:
     return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
 
 
-def _losses_of_steps(steps: Sequence[Step], plan: Mapping[str, Any]) -> list[str]:
+def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
@@ -68,7 +68,7 @@ def _losses_of_steps(steps: Sequence[Step], plan: Mapping[str, Any]) -> list[str
     return losses
 
 
-def _is_main_step(entry: Mapping[str, Any]) -> bool:
+def _is_main_step(entry: StepSpec) -> bool:
     replaces_release = entry.get("serves_traffic") or entry.get("changes_release")
     is_destructive = entry.get("risk") == Risk.DESTRUCTIVE
     return bool(replaces_release or is_destructive or entry["kind"] == "human" or entry.get("role") == "database")

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
 from apps.providers import registry
 from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.states import (
     APPLIED_STATES,
     OPEN_ATTEMPT_STATES,
@@ -144,7 +144,7 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
 NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
 
 
-def describe_uninterruptible_step(step: Step, spec: Mapping[str, Any]) -> str:
+def describe_uninterruptible_step(step: Step, spec: StepSpec) -> str:
     """Return a notice if the step is running at its provider and cannot be interrupted, otherwise "".
 
     The step's attempts should be prefetched.
@@ -158,7 +158,7 @@ def describe_uninterruptible_step(step: Step, spec: Mapping[str, Any]) -> str:
     return f"It runs at {provider_name} and cannot be stopped; pausing or cancelling waits for its end."
 
 
-def get_uninterruptible_notice(steps: Iterable[Step], plan: Mapping[str, Any]) -> str:
+def get_uninterruptible_notice(steps: Iterable[Step], plan: PlanDocument) -> str:
     """Return a sentence naming the step that cannot be interrupted now, or ""."""
     specs = {spec["position"]: spec for spec in plan["steps"]}
     for step in steps:
@@ -169,9 +169,7 @@ def get_uninterruptible_notice(steps: Iterable[Step], plan: Mapping[str, Any]) -
 
 def load_uninterruptible_notice(rollback: Rollback) -> str:
     """Load the run's plan and steps, then call `get_uninterruptible_notice`. Three queries."""
-    return get_uninterruptible_notice(
-        rollback.steps.prefetch_related("attempts"), json.loads(bytes(rollback.plan.canonical))
-    )
+    return get_uninterruptible_notice(rollback.steps.prefetch_related("attempts"), load_plan(rollback))
 
 
 ATTEMPT_DISPLAY_STATES = {
@@ -181,7 +179,7 @@ ATTEMPT_DISPLAY_STATES = {
 }
 
 
-def list_part_results(step: Step, spec: Mapping[str, Any]) -> list[dict[str, str]]:
+def list_part_results(step: Step, spec: StepSpec) -> list[dict[str, str]]:
     """Return a result line per named part, or [] if the step has only one part or no attempts.
 
     The keys match the verification lines in `parts/_step_row.html`. The step's attempts should be prefetched.

@@ -5,7 +5,6 @@ They are registered in `apps.py`.
 
 from __future__ import annotations
 
-import json
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -29,6 +28,7 @@ from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids, list_frozen_steps
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.forecast import (
@@ -77,7 +77,7 @@ def _find_building_run(environment: Environment) -> Rollback | None:
     is_recent = Q(finished_at=None) | Q(finished_at__gt=timezone.now() - BUILD_WINDOW)
     runs = Rollback.objects.filter(is_recent, environment=environment, first_call_at__isnull=False)
     for run in runs.select_related("plan", "incident").order_by("-proposed_at"):
-        steps = json.loads(bytes(run.plan.canonical))["steps"]
+        steps = load_plan(run)["steps"]
         build_positions = [
             step["position"] for step in steps if step.get("changes_release") and not step.get("serves_traffic")
         ]
@@ -162,7 +162,7 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
     """Link to the plan's fallback playbook if there is one, otherwise to the failed run."""
     fallback = None
     if person and may_propose(person, rollback.environment):
-        fallback = find_fallback(rollback, json.loads(bytes(rollback.plan.canonical)), rollback.steps.all())
+        fallback = find_fallback(rollback, load_plan(rollback), rollback.steps.all())
     url, action = (fallback.url, f"Propose {fallback.name}") if fallback else (url, "See what was done")
     return NextStep("The rollback failed", rollback.reason, "failed", "rollback", url, action)
 
@@ -171,7 +171,7 @@ def describe_pending_cleanup(incident: Incident) -> str:
     """Describe a toggle that one of the incident's runs turned on and has not yet turned off, or return ""."""
     for run in Rollback.objects.active().filter(incident=incident).select_related("plan"):
         steps = list(run.steps.prefetch_related("attempts"))
-        if active_toggles := list_active_toggles(run, json.loads(bytes(run.plan.canonical)), steps):
+        if active_toggles := list_active_toggles(run, load_plan(run), steps):
             return (
                 f"“{active_toggles[0].name}” is still on. Nothing was changed. {run.reference} turns it off in step "
                 f"{active_toggles[0].off_position}: let it end or cancel it, then resolve."
@@ -215,7 +215,7 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
         f"{approval_count} of {len(approval_request.seats.all())} approvals. {approval_request.requester.name} asked."
     )
     summary += " The vote is overdue, and still counts." if approval_request.is_overdue else ""
-    short_title = build_run_title(rollback, json.loads(bytes(rollback.plan.canonical))).short
+    short_title = build_run_title(rollback, load_plan(rollback)).short
     permission = permissions.may_vote(person, approval_request, now=timezone.now()) if person else None
     if permission:
         return NextStep(

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
@@ -35,6 +34,7 @@ from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, canc
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.approval_rules import get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.target_check import require_reason_if_rolled_back
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
@@ -263,14 +263,14 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> tuple[ProposalInput, Pl
         target=rollback.target,
         inputs=rollback.inputs,
         environment=environment,
-        reason=json.loads(bytes(rollback.plan.canonical)).get("chosen_because", ""),
+        reason=load_plan(rollback).get("chosen_because", ""),
         rollback_id=None if approval_expired else rollback.pk,
     )
 
 
 def _build_title(proposal_input: ProposalInput, draft: PlanDraft) -> str:
     zone = get_organisation_time_zone(proposal_input.requester.organisation)
-    return build_title(json.loads(draft.canonical), proposal_input.definition.name, zone).full[:300]
+    return build_title(parse_plan(draft.canonical), proposal_input.definition.name, zone).full[:300]
 
 
 def _require_can_replan(rollback: Rollback, by: Person) -> None:

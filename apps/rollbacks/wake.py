@@ -119,5 +119,5 @@ def on_webhook_received(sender: Any, *, connection: Connection, **_: Any) -> Non
 
 
 def _uses_connection(run: Rollback, connection: Connection) -> bool:
-    connection_specs = (step.spec.get("connection") or {} for step in load_planned_steps(run).values())
-    return any(spec.get("id") == str(connection.pk) for spec in connection_specs)
+    connection_specs = (step.spec.get("connection") for step in load_planned_steps(run).values())
+    return any(spec["id"] == str(connection.pk) for spec in connection_specs if spec)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import cache, partial
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NotRequired, TypedDict, cast
 from uuid import UUID
 
 from django.db.models import Q
@@ -62,6 +62,33 @@ class SubjectPolicy:
         )
 
 
+class ApproverGroup(TypedDict, total=False):
+    """Requires `needed` approvers, each with one of the roles in `any_of`."""
+
+    any_of: list[str]
+    needed: int
+
+
+class ApprovalRequirement(ApproverGroup, total=False):
+    """The required approvers. See `rules.slots.expand_slots`."""
+
+    all_of: list[str]
+    also: list[ApproverGroup]
+
+
+class ApprovalTerms(ApprovalRequirement):
+    """A policy decision as stored in a plan. Older plans lack the `NotRequired` keys."""
+
+    due_minutes: int | None
+    expires_minutes: int
+    ladder: NotRequired[list[dict[str, Any]]]  # escalation policy
+    told_after: NotRequired[list[str]]  # roles to notify afterwards
+    told_within_minutes: NotRequired[int]  # their acknowledgement deadline
+    right: NotRequired[str]  # permission code that voters need
+    name: NotRequired[str]  # name of the rule
+    because: NotRequired[str]  # explanation
+
+
 @dataclass(frozen=True)
 class PolicyDecision:
     """The outcome of rule evaluation: required approvers, deadlines, acknowledgers and an explanation.
@@ -82,10 +109,10 @@ class PolicyDecision:
     subject_policy: SubjectPolicy | None = None
     considered: tuple[RuleCandidate, ...] = ()
 
-    def as_plan(self) -> dict[str, Any]:
+    def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
         return {
-            **self.demand,
+            **cast(ApprovalRequirement, self.demand),
             "due_minutes": self.due_minutes,
             "expires_minutes": self.expires_minutes,
             "ladder": [dict(level) for level in self.ladder],

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 
 from django.conf import settings
@@ -12,6 +11,7 @@ from apps.communications.updates.message_templates import list_templates
 from apps.deployments.models import Pin
 from apps.incidents.health import get_health
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.states import RollbackState
 from apps.timeline.models import Event, Visibility
@@ -33,7 +33,7 @@ def format_stopped_message(run: Rollback, stop_event: Event) -> str:
 
 
 def _describe_visitor_impact(run: Rollback, steps: Sequence[Step]) -> list[str]:
-    active_switches = list_active_toggles(run, json.loads(bytes(run.plan.canonical)), steps)
+    active_switches = list_active_toggles(run, load_plan(run), steps)
     if active_switches:
         return [f"“{switch.name}” is on. {VISITOR_IMPACT.get(switch.name, '')}".strip() for switch in active_switches]
     live = run.incident.environment.live

@@ -5,16 +5,15 @@ Every number comes from the plan, the playbook or a measurement. Unknown values 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
 from apps.deployments.models import Deployment
 from apps.deployments.targets.candidates import list_targets
 from apps.incidents.page.chart import ChartData
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.formatting import is_irreversible
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
 
 UNKNOWN_LABEL = "nobody can say"
@@ -39,7 +38,7 @@ class Alternative:
 
 def list_alternatives(
     rollback: Rollback,
-    plan: Mapping[str, Any],
+    plan: PlanDocument,
     snapshot: ChartData,
     duration: timedelta,
     healthy_at: datetime | None,
@@ -62,7 +61,7 @@ def list_alternatives(
 
 def _describe_current_plan(
     rollback: Rollback,
-    plan: Mapping[str, Any],
+    plan: PlanDocument,
     duration: timedelta,
     healthy_at: datetime | None,
     *,
@@ -80,7 +79,7 @@ def _describe_current_plan(
     )
 
 
-def _describe_flags_only(plan: Mapping[str, Any]) -> Alternative | None:
+def _describe_flags_only(plan: PlanDocument) -> Alternative | None:
     """Return the option of only turning off the release's flags, if the plan does that and more."""
     action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
     flag_steps = [step for step in action_steps if step.get("role") == "flags" and not is_irreversible(step)]
@@ -101,7 +100,7 @@ def _describe_flags_only(plan: Mapping[str, Any]) -> Alternative | None:
 def _describe_older_target(
     rollback: Rollback,
     older_target: Deployment,
-    plan: Mapping[str, Any],
+    plan: PlanDocument,
     duration: timedelta,
     healthy_at: datetime | None,
 ) -> Alternative:
@@ -142,14 +141,14 @@ def _format_ongoing_impact(snapshot: ChartData) -> str:
     return f"About {snapshot.readings.error_percent:.0f} % of requests keep failing"
 
 
-def _format_losses(plan: Mapping[str, Any]) -> str:
+def _format_losses(plan: PlanDocument) -> str:
     losses = plan["losses"]
     if not losses:
         return "None"
     return losses[0] if len(losses) == 1 else f"{losses[0].rstrip('.')}, and {len(losses) - 1} more"
 
 
-def _format_undo(rollback: Rollback, plan: Mapping[str, Any]) -> str:
+def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:
     irreversible_position = next((step["position"] for step in plan["steps"] if is_irreversible(step)), None)
     live_version = rollback.previous.version if rollback.previous else "the newer version"
     if irreversible_position is None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
@@ -34,6 +33,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.builder import ProposalInput, build_plan
 from apps.rollbacks.planning.formatting import build_plan_row, get_executor_name
+from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, StepSpec, parse_plan
 from apps.rollbacks.progress.steps import replace_references
 from apps.rollbacks.proposals import validate_inputs
 from apps.rollbacks.verification.provider_checks import is_provider_check
@@ -58,7 +58,7 @@ class DryRun:
     previous: Deployment | None
     target: Deployment | None = None
     error: str = ""
-    plan: Mapping[str, Any] = field(default_factory=dict)
+    plan: PlanDocument | None = None
     rows: list[dict[str, Any]] = field(default_factory=list)
     findings: list[Mapping[str, str]] = field(default_factory=list)
     approvers: str = ""
@@ -120,7 +120,7 @@ def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
         previous,
         target,
         "",
-        json.loads(draft.canonical),
+        parse_plan(draft.canonical),
         rows,
         list(draft.findings),
         describe_requirement(draft.policy_decision.demand, role_labels),
@@ -206,7 +206,7 @@ class StepPrediction:
 
 def predict_steps(
     environment: Environment,
-    steps: Sequence[Mapping[str, Any]],
+    steps: Sequence[StepSpec],
     observations: Mapping[int, Sequence[tuple[str, Observation]]],
     *,
     proposal_input: ProposalInput,
@@ -233,7 +233,7 @@ def predict_steps(
 
 
 def _iter_checks(
-    environment: Environment, steps: Sequence[Mapping[str, Any]], proposal_input: ProposalInput
+    environment: Environment, steps: Sequence[StepSpec], proposal_input: ProposalInput
 ) -> Iterator[tuple[int, Callable[[], StepPrediction]]]:
     for spec in steps:
         if spec["kind"] != "check":
@@ -251,7 +251,7 @@ def _predict_row_count_check() -> StepPrediction:
     return StepPrediction((), "Rows would be counted before the first change, and compared here.")
 
 
-def _predict_url_check(environment: Environment, check: Mapping[str, Any]) -> StepPrediction:
+def _predict_url_check(environment: Environment, check: CheckSpec) -> StepPrediction:
     result = run_check(environment, check)
     return _predict_check(None if result.unreadable else result.ok, result.message)
 
@@ -299,7 +299,7 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
         connections.close_all()
 
 
-def _predict_action(spec: Mapping[str, Any], observations: Sequence[tuple[str, Observation]]) -> StepPrediction:
+def _predict_action(spec: StepSpec, observations: Sequence[tuple[str, Observation]]) -> StepPrediction:
     if spec["kind"] == "human":
         return StepPrediction((), "The run would wait until somebody has done it.")
     if spec["kind"] == "gate":
@@ -316,7 +316,7 @@ def _predict_action(spec: Mapping[str, Any], observations: Sequence[tuple[str, O
     return StepPrediction(lines, _describe_requests(spec, [observation.seen for _, observation in observations]))
 
 
-def _describe_requests(spec: Mapping[str, Any], states: Sequence[ObservedState]) -> str:
+def _describe_requests(spec: StepSpec, states: Sequence[ObservedState]) -> str:
     """Describe the requests that would be sent. Parts already in the desired state need none."""
     provider_name, pending_count = get_executor_name(spec), sum(state is not ObservedState.DESIRED for state in states)
     if not pending_count:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode
@@ -13,6 +13,7 @@ from django.urls import reverse
 from apps.playbooks.library import get_available, get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import StepState
 
@@ -30,7 +31,7 @@ class Fallback:
     url: str
 
 
-def find_fallback(rollback: Rollback, plan: Mapping[str, Any], steps: Iterable[Step]) -> Fallback | None:
+def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step]) -> Fallback | None:
     """Return the plan's fallback playbook for this failure, or None. One query, or none if nothing failed."""
     failed_steps = [
         step for step in steps if step.state in FAILED_STEP_STATES and not _awaits_new_credentials(rollback, step)

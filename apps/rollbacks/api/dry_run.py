@@ -41,7 +41,7 @@ def _serialize_dry_run(simulation: DryRun) -> dict[str, Any]:
         "refusal": simulation.error,
         "previous": simulation.previous.version if simulation.previous else None,
         "target": simulation.target.version if simulation.target else None,
-        "plan": simulation.plan or None,
+        "plan": simulation.plan,
         "who_must_agree": simulation.approvers,
         "usual_seconds": simulation.estimated_duration.total_seconds(),
         "findings": simulation.findings,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from typing import Any
 
@@ -27,6 +26,7 @@ from apps.rollbacks.effects import get_uninterruptible_notice
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.formatting import list_destructive_previews
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.stages import as_json as stage_as_json
@@ -51,7 +51,7 @@ ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
 def as_json(rollback: Rollback) -> dict[str, Any]:
     """Serialize a rollback with its steps, attempts, approvals and timings."""
     steps = list(rollback.steps.prefetch_related(ORDERED_ATTEMPTS).order_by("position"))
-    plan = json.loads(bytes(rollback.plan.canonical))
+    plan = load_plan(rollback)
     return {
         "id": str(rollback.pk),
         "reference": rollback.reference,

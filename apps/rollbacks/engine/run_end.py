@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 from apps.deployments.models import FreezeSwitch
 from apps.deployments.production.host import get_hosting_connection
 from apps.incidents import lifecycle as incidents
@@ -14,6 +12,7 @@ from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, RollbackState, StepState
 from apps.rollbacks.transitions import transition_run, transition_step
@@ -95,7 +94,7 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         effect_summary = ""
         if state in {RollbackState.CANCELLED, RollbackState.FAILED}:
             steps = list(run.steps.prefetch_related("attempts"))
-            changes = get_changes(steps, json.loads(bytes(run.plan.canonical)))
+            changes = get_changes(steps, load_plan(run))
             effect_summary = f"{summarize(changes)} {describe_effects(steps)}".strip()
             if state == RollbackState.FAILED:
                 reason = describe_failure(steps, changes) or reason
@@ -140,7 +139,7 @@ def _close_running_steps(leased_run: LeasedRun) -> None:
 def _handle_success(run: Rollback) -> None:
     record_event(events.SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
     apply_follow_up(run)
-    follow_up_checks.create_stages(run, json.loads(bytes(run.plan.canonical)).get("verification", []))
+    follow_up_checks.create_stages(run, load_plan(run).get("verification", []))
     if run.kind == "rollback":
         incidents.start_monitoring(run.incident, by=SYSTEM)
 
@@ -159,7 +158,7 @@ def makes_target_live(run: Rollback) -> bool:
     If the hosting provider reports the live release, only steps verified at the public URL count; a new build, an older
     backend or a manual check does not. Otherwise, any step that could change the release counts.
     """
-    steps = json.loads(bytes(run.plan.canonical))["steps"]
+    steps = load_plan(run)["steps"]
     if run.kind != "rollback" or any(step.get("serves_traffic") for step in steps):
         return True
     if get_hosting_connection(run.environment):

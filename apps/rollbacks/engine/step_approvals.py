@@ -28,6 +28,7 @@ from apps.rollbacks.planning.formatting import (
     is_irreversible,
     list_step_losses,
 )
+from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.timeline.audit.batch import update
@@ -137,7 +138,7 @@ def get_approval_facts(question: Question) -> list[Fact]:
     ]
 
 
-def _create_request(run: Rollback, step: Step, spec: Any) -> Question:
+def _create_request(run: Rollback, step: Step, spec: StepSpec) -> Question:
     requirement = spec["approvals"]
     return lifecycle.request_approval(
         organisation=run.organisation,

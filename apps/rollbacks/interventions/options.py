@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -27,6 +26,7 @@ from apps.rollbacks.planning.approval_rules import (
     list_operator_roles,
 )
 from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, find_replacement
 from apps.rollbacks.progress.pending_cleanup import (
     annotate_cleanup,
@@ -308,7 +308,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
 
 def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
     steps = list(rollback.steps.prefetch_related("attempts"))
-    active_toggles = list_active_toggles(rollback, json.loads(bytes(rollback.plan.canonical)), steps)
+    active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
     rows = annotate_cleanup(
         (
             {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == "human"}

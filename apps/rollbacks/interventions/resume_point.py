@@ -6,7 +6,6 @@ could not be undone.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 
 from django.db import transaction
@@ -22,6 +21,7 @@ from apps.rollbacks.interventions.results import (
 )
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import record_event
@@ -52,9 +52,7 @@ def awaits_resume(rollback: Rollback, step: Step) -> bool:
     if rollback.state != RollbackState.NEEDS_OPERATOR or (step_needs_decision and not rollback.compensating):
         return False
     steps = list(rollback.steps.prefetch_related("attempts"))
-    current_step = find_current_step(
-        rollback, steps, list_active_toggles(rollback, json.loads(bytes(rollback.plan.canonical)), steps)
-    )
+    current_step = find_current_step(rollback, steps, list_active_toggles(rollback, load_plan(rollback), steps))
     return current_step == step and (not step_needs_decision or is_next_to_undo(rollback, step))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from apps.deployments.models import Deployment
@@ -11,6 +11,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS
 from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep, Step
 from apps.rollbacks.planning.formatting import is_irreversible
+from apps.rollbacks.planning.plan_types import OmittedStepSpec, StepSpec
 from apps.timeline.exceptions import InvalidInputError
 
 ROLE_BY_CONNECTION_FACT = {
@@ -93,7 +94,7 @@ def require_effective_plan(full_definition: Definition, steps: Iterable[Step], o
     )
 
 
-def validate_toggles(steps: Sequence[Mapping[str, Any]]) -> None:
+def validate_toggles(steps: Sequence[StepSpec]) -> None:
     """Raise `InvalidInputError` if a toggle could stay on after the run ends."""
     for step in steps:
         turns_on, turns_off, label = step.get("turns_on"), step.get("turns_off"), f"Step {step['position']}"
@@ -113,10 +114,9 @@ def validate_toggles(steps: Sequence[Mapping[str, Any]]) -> None:
             )
 
 
-def serialize_omitted(omitted: Iterable[OmittedStep]) -> dict[str, Any]:
-    """Return the plan's `left_out` entry. Empty if nothing is omitted, so that such plans keep their hash."""
-    entries = [asdict(omitted_step) for omitted_step in omitted]
-    return {"left_out": entries} if entries else {}
+def serialize_omitted(omitted: Iterable[OmittedStep]) -> list[OmittedStepSpec]:
+    """Return the plan's `left_out` entries."""
+    return [{"name": omitted_step.name, "because": omitted_step.because} for omitted_step in omitted]
 
 
 def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, Any]) -> set[int]:

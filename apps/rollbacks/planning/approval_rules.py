@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -36,6 +35,7 @@ from apps.rollbacks.planning.applicable_steps import (
     get_reverted_changes,
 )
 from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import get_production_roles, has_changing_step, would_change
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
@@ -74,7 +74,7 @@ def evaluate_for_run(
     position: int | None = None,
 ) -> PolicyDecision:
     """Like `lock_and_evaluate`, but without locking the rules. For display only."""
-    plan = json.loads(bytes(rollback.plan.canonical))
+    plan = load_plan(rollback)
     incident = rollback.incident
     situation = Situation(
         kind=kind,
@@ -168,7 +168,7 @@ def list_operator_roles(rollback: Rollback) -> list[str]:
     return sorted(role.slug for role in list_roles_with_permission(rollback.organisation_id, OPERATE, rollback))
 
 
-def _get_plan_impacts(plan: Mapping[str, Any], position: int | None) -> frozenset[str]:
+def _get_plan_impacts(plan: PlanDocument, position: int | None) -> frozenset[str]:
     if position is None:
         return get_step_impacts(plan["steps"], plan["losses"])
     steps = [step for step in plan["steps"] if step["position"] == position]
@@ -188,7 +188,7 @@ def get_approval_kind(step_kind: str) -> str:
 
 def assign_step_approvers(
     definition: Definition,
-    steps: Sequence[dict[str, Any]],
+    steps: Sequence[StepSpec],
     *,
     environment: Environment,
     incident: Incident,
@@ -219,7 +219,7 @@ def assign_step_approvers(
 
 
 def get_approval_blockers(
-    environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[Mapping[str, Any]]
+    environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[StepSpec]
 ) -> tuple[str, str]:
     """Return why the start could never be approved and why a step could not. Each is "" if it can be."""
 
@@ -260,7 +260,7 @@ def get_outdated_reason(rollback: Rollback) -> str:
     if decided_by is None or not _was_reassessed(decided_by["situation"], incident):
         return ""
     default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, incident.severity)
-    plan_impacts = _get_plan_impacts(json.loads(bytes(rollback.plan.canonical)), None)
+    plan_impacts = _get_plan_impacts(load_plan(rollback), None)
     old_situation = Situation.from_json(decided_by["situation"])
     new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
     if get_effective_terms(

@@ -17,6 +17,7 @@ from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks.models import Attempt, Rollback
+from apps.rollbacks.planning.plan_types import StepKind, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
 from apps.rollbacks.states import NO_EFFECT_STATES
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -39,14 +40,14 @@ class CredentialsReplacedError(Exception):
 class PlannedStep:
     """One step of the plan. `spec` is its entry in the canonical plan."""
 
-    spec: Mapping[str, Any]
+    spec: StepSpec
 
     @property
     def position(self) -> int:
         return self.spec["position"]
 
     @property
-    def kind(self) -> str:
+    def kind(self) -> StepKind:
         return self.spec["kind"]
 
     @property
@@ -148,7 +149,7 @@ class PlannedStep:
 
 def load_planned_steps(rollback: Rollback) -> dict[int, PlannedStep]:
     """Return the steps of a run's plan, keyed by position."""
-    plan = json.loads(bytes(rollback.plan.canonical))
+    plan = load_plan(rollback)
     return {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}
 
 

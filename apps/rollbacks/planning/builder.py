@@ -31,6 +31,7 @@ from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChange
 from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, PlanHeader, StepSpec
 from apps.rollbacks.planning.production_reach import (
     explain_production_impact,
     get_production_roles,
@@ -90,7 +91,7 @@ class PlanDraft:
     policy_decision: PolicyDecision
     losses: Sequence[str]
     confirm: str
-    steps: Sequence[Mapping[str, Any]]
+    steps: Sequence[StepSpec]
     findings: Sequence[Mapping[str, str]]
     observations: Mapping[int, Sequence[tuple[str, Observation]]] = field(default_factory=dict)
 
@@ -104,59 +105,59 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
     )
     reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
     proposal_input, omitted = _tailor_definition(proposal_input, migrations_since, reverted)
-    definition, skipped_checks = skip_url_checks(proposal_input.definition, proposal_input.environment)
+    environment = proposal_input.environment
+    definition, skipped_checks = skip_url_checks(proposal_input.definition, environment)
     proposal_input = replace(proposal_input, definition=definition)
     values = build_placeholder_values(proposal_input)
     readings: list[PartReading] = []
     steps = [
-        plan_step(proposal_input.environment, step, position, values, readings)
+        plan_step(environment, step, position, values, readings)
         for position, step in enumerate(proposal_input.definition.steps, start=1)
     ]
     findings = _check_providers(proposal_input, steps, readings)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
-    for warning in skipped_check_warnings(proposal_input.environment, skipped_checks, moves_traffic=moves_traffic):
+    for warning in skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic):
         findings.append({"level": "warning", "text": warning})
-    production_roles = get_production_roles(proposal_input.environment)
+    production_roles = get_production_roles(environment)
     in_production = has_changing_step(steps, production_roles)
     if in_production:
-        reject_drill_playbook(proposal_input.definition, proposal_input.environment)
-        findings += [
-            {"level": "warning", "text": text} for text in explain_production_impact(proposal_input.environment, steps)
-        ]
+        reject_drill_playbook(definition, environment)
+        findings += [{"level": "warning", "text": text} for text in explain_production_impact(environment, steps)]
     assign_step_approvers(
-        proposal_input.definition,
-        steps,
-        environment=proposal_input.environment,
-        incident=proposal_input.incident,
-        production_roles=production_roles,
+        definition, steps, environment=environment, incident=proposal_input.incident, production_roles=production_roles
     )
     applicable_steps.validate_toggles(steps)
     schema_verdict = SchemaVerdict(proposal_input.target.version, migrations_since, find_database_steps(steps))
     losses = [*_collect_losses(proposal_input, reverted, steps, values), *filter(None, [schema_verdict.loss])]
     needs_confirmation = bool(losses) or any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
-    confirm = proposal_input.environment.service.slug if needs_confirmation else ""
+    confirm = environment.service.slug if needs_confirmation else ""
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)
-    document = {
+    document: PlanDocument = {
         **_build_header(proposal_input),
         "approvals": policy_decision.as_plan(),
         "losses": losses,
         "confirm": confirm,
-        # Enforced by Postgres.
-        **({"production": {"excused_by": policy_decision.waiving_rule_id}} if in_production else {}),
         "steps": steps,
         "stays": _list_unreverted(proposal_input, reverted, readings, schema_verdict),
-        **({"schema": schema_verdict.as_json()} if migrations_since else {}),
-        **applicable_steps.serialize_omitted([*omitted, *skipped_checks]),
-        **plan_stages(proposal_input.environment, proposal_input.definition.verification, values),
-        **({"if_it_fails": proposal_input.definition.if_it_fails} if proposal_input.definition.if_it_fails else {}),
     }
+    # Optional keys are omitted when empty, so that plans without them keep their hash.
+    if in_production:
+        document["production"] = {"excused_by": policy_decision.waiving_rule_id}  # enforced by Postgres
+    if migrations_since:
+        document["schema"] = schema_verdict.as_json()
+    if omitted_specs := applicable_steps.serialize_omitted([*omitted, *skipped_checks]):
+        document["left_out"] = omitted_specs
+    if stage_specs := plan_stages(environment, definition.verification, values):
+        document["verification"] = stage_specs
+    if definition.if_it_fails:
+        document["if_it_fails"] = definition.if_it_fails
     return PlanDraft(
         to_canonical_json(document), policy_decision, losses, confirm, steps, findings, _group_observations(readings)
     )
 
 
 def _check_providers(
-    proposal_input: ProposalInput, steps: Sequence[Mapping[str, Any]], readings: Sequence[PartReading]
+    proposal_input: ProposalInput, steps: Sequence[StepSpec], readings: Sequence[PartReading]
 ) -> list[Mapping[str, str]]:
     """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
     environment, target, kind = proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind)
@@ -207,7 +208,7 @@ def _require_feasible(readings: Sequence[PartReading]) -> None:
 
 
 def _evaluate_start_policy(
-    proposal_input: ProposalInput, steps: Sequence[Mapping[str, Any]], losses: Sequence[str], in_production: bool
+    proposal_input: ProposalInput, steps: Sequence[StepSpec], losses: Sequence[str], in_production: bool
 ) -> PolicyDecision:
     """Determine who must approve the start, by severity, playbook, scope and the plan's and incident's impacts."""
     incident, definition, organisation = (
@@ -268,8 +269,8 @@ def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, Any]:
     return values
 
 
-def _build_header(proposal_input: ProposalInput) -> dict[str, Any]:
-    return {
+def _build_header(proposal_input: ProposalInput) -> PlanHeader:
+    header: PlanHeader = {
         "format": PLAN_FORMAT_VERSION,
         "kind": str(proposal_input.definition.kind),
         "organisation": str(proposal_input.environment.organisation_id),
@@ -284,11 +285,13 @@ def _build_header(proposal_input: ProposalInput) -> dict[str, Any]:
         },
         "target": _serialize_deployment(proposal_input.target),
         "previous": _serialize_deployment(proposal_input.previous) if proposal_input.previous else None,
-        **({"chosen_because": proposal_input.reason} if proposal_input.target.taken_back_by else {}),
     }
+    if proposal_input.target.taken_back_by:
+        header["chosen_because"] = proposal_input.reason
+    return header
 
 
-def _serialize_deployment(deployment: Deployment) -> dict[str, str]:
+def _serialize_deployment(deployment: Deployment) -> DeploymentRef:
     return {
         "id": str(deployment.pk),
         "reference": deployment.reference,
@@ -300,7 +303,7 @@ def _serialize_deployment(deployment: Deployment) -> dict[str, str]:
 def _collect_losses(
     proposal_input: ProposalInput,
     reverted: RevertedChanges,
-    steps: Sequence[Mapping[str, Any]],
+    steps: Sequence[StepSpec],
     values: Mapping[str, Any],
 ) -> list[str]:
     losses = [render_placeholders(loss.text, values, 0) for loss in proposal_input.definition.all_losses]

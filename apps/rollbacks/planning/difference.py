@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import difflib
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from apps.rollbacks.models import Plan
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
 
 
 def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
@@ -17,7 +18,7 @@ def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
             "sentences": [{"fact": "The plan that you read is not kept here.", "text": "Read the new one."}],
             "lines": [],
         }
-    old_plan, new_plan = json.loads(bytes(before.canonical)), json.loads(bytes(after.canonical))
+    old_plan, new_plan = parse_plan(before.canonical), parse_plan(after.canonical)
     sentences = list(_summarise_changes(old_plan, new_plan)) or [
         {
             "fact": "The steps are the same.",
@@ -27,9 +28,12 @@ def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
     return {"sentences": sentences, "lines": list(_iter_diff_lines(old_plan, new_plan))}
 
 
-def _summarise_changes(old_plan: dict[str, Any], new_plan: dict[str, Any]) -> Iterator[dict[str, str]]:
-    for name, label in (("target", "Goes to"), ("previous", "Comes from")):
-        old_release, new_release = (plan[name] or {} for plan in (old_plan, new_plan))
+def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, str]]:
+    releases: list[tuple[str, Mapping[str, object], Mapping[str, object]]] = [
+        ("Goes to", old_plan["target"], new_plan["target"]),
+        ("Comes from", old_plan["previous"] or {}, new_plan["previous"] or {}),
+    ]
+    for label, old_release, new_release in releases:
         if old_release.get("reference") != new_release.get("reference"):
             yield {
                 "fact": f"{label} {new_release.get('version', 'nothing')}",
@@ -48,7 +52,7 @@ def _summarise_changes(old_plan: dict[str, Any], new_plan: dict[str, Any]) -> It
 
 
 def _describe_step_change(
-    position: int, old_step: dict[str, Any] | None, new_step: dict[str, Any] | None
+    position: int, old_step: StepSpec | None, new_step: StepSpec | None
 ) -> Iterator[dict[str, str]]:
     if old_step is None and new_step is not None:
         yield {"fact": f"Step {position} is new:", "text": new_step["name"]}
@@ -60,7 +64,7 @@ def _describe_step_change(
         yield {"fact": f"Step {position} has changed:", "text": f"{new_step['name']} ({change_text})"}
 
 
-def _iter_diff_lines(old_plan: dict[str, Any], new_plan: dict[str, Any]) -> Iterator[dict[str, Any]]:
+def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, Any]]:
     old_lines, new_lines = (
         json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old_plan, new_plan)
     )

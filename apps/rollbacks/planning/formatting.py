@@ -13,6 +13,7 @@ from apps.playbooks.documents.print_page import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
 
 
@@ -33,7 +34,7 @@ def build_version_box(deployment: Deployment | None, label: str, *, is_target: b
     return context
 
 
-def build_impact_cells(plan: Mapping[str, Any], rollback: Rollback) -> list[dict[str, Any]]:
+def build_impact_cells(plan: PlanDocument, rollback: Rollback) -> list[dict[str, Any]]:
     """Return the summary cells: who is affected, what data is lost, and the effect on the database."""
     return [
         {
@@ -61,7 +62,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
     }
 
 
-def _build_database_cell(plan: Mapping[str, Any]) -> dict[str, Any]:
+def _build_database_cell(plan: PlanDocument) -> dict[str, Any]:
     if any(overwrites_data(step) for step in plan["steps"]):
         return {
             "icon": "triangle-alert",
@@ -84,7 +85,7 @@ UNRESTRICTED_ACTIONS = frozenset({"dispatch_workflow", "dispatch_unmarked", "req
 NON_DATA_ROLES = NOTIFICATION_ROLES | {"flags", "cache"}
 
 
-def _can_write_data(spec: Mapping[str, Any]) -> bool:
+def _can_write_data(spec: StepSpec) -> bool:
     """Return True if the step may write to a database: directly, or through a workflow, request or manual work."""
     if spec["kind"] == "human":
         return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
@@ -93,7 +94,7 @@ def _can_write_data(spec: Mapping[str, Any]) -> bool:
     return spec["action"] in UNRESTRICTED_ACTIONS or (spec["role"] in DATA_ROLES and not spec.get("changes_release"))
 
 
-def _build_schema_cell(schema_verdict: Mapping[str, Any], writes_data: bool) -> dict[str, Any]:
+def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> dict[str, Any]:
     """Summarise whether the older code is compatible with the current database schema."""
     if not schema_verdict["met"]:
         return {
@@ -114,7 +115,7 @@ def _build_schema_cell(schema_verdict: Mapping[str, Any], writes_data: bool) -> 
     }
 
 
-def build_plan_row(spec: Mapping[str, Any], role_labels: Mapping[str, str]) -> dict[str, Any]:
+def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, Any]:
     """Return one row of the plan table that approvers review."""
     return {
         "position": spec["position"],
@@ -136,7 +137,7 @@ def build_plan_row(spec: Mapping[str, Any], role_labels: Mapping[str, str]) -> d
 NO_UNDO_LABELS = {"human": "Somebody's own work", "gate": "Nothing is sent"}
 
 
-def format_step_approvers(spec: Mapping[str, Any], role_labels: Mapping[str, str]) -> str:
+def format_step_approvers(spec: StepSpec, role_labels: Mapping[str, str]) -> str:
     """Return who must approve before the step starts, or "" if it needs no approval."""
     return format_approvers(spec["approvals"], role_labels) if spec.get("approvals") else ""
 
@@ -147,14 +148,14 @@ def as_sentence(text: str) -> str:
     return text if not text or text.endswith((".", "!", "?", "…")) else f"{text}."
 
 
-def get_executor_name(spec: Mapping[str, Any]) -> str:
+def get_executor_name(spec: StepSpec) -> str:
     """Return the name of the provider, or a label for a check, gate or manual step."""
     if spec.get("provider"):
         return registry.get_provider(spec["provider"]).name
     return {"check": "Portal checks", "gate": "People"}.get(spec["kind"], "A person")
 
 
-def describe_step(spec: Mapping[str, Any]) -> str:
+def describe_step(spec: StepSpec) -> str:
     """Describe exactly what a step requests, in one line."""
     if spec["kind"] == "check":
         description = (
@@ -178,7 +179,7 @@ def describe_step(spec: Mapping[str, Any]) -> str:
     return " · ".join(f"{name} {_format_parameter(value)}" for name, value in spec["parameters"].items())
 
 
-def _describe_url_check(check: Mapping[str, Any]) -> str:
+def _describe_url_check(check: CheckSpec) -> str:
     threshold_text = f"no more than {check['failing_percent']:g} % may fail" if "failing_percent" in check else ""
     if not (url := check.get("path") or check.get("url")):
         return f"GET the public address again and again: {threshold_text}"
@@ -187,7 +188,7 @@ def _describe_url_check(check: Mapping[str, Any]) -> str:
     return f"{description}; of all requests {threshold_text}" if threshold_text else description
 
 
-def _describe_provider_check(check: Mapping[str, Any]) -> str:
+def _describe_provider_check(check: CheckSpec) -> str:
     """Describe a provider check: "Failed requests over 5 min, below 1 %", "Health · part api"."""
     parameters = dict(check["parameters"])
     window_text = f" over {parameters.pop('window_minutes')} min" if "window_minutes" in parameters else ""
@@ -210,7 +211,7 @@ def _format_parameter(value: Any) -> str:
     return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
-def list_exit_options(plan: Mapping[str, Any]) -> list[dict[str, str]]:
+def list_exit_options(plan: PlanDocument) -> list[dict[str, str]]:
     """Describe until when the change can be cancelled and undone, and what happens on failure."""
     irreversible_steps = [step for step in plan["steps"] if is_irreversible(step)]
     lines = []
@@ -243,7 +244,7 @@ def list_exit_options(plan: Mapping[str, Any]) -> list[dict[str, str]]:
     return lines
 
 
-def build_stage_rows(plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+def build_stage_rows(plan: PlanDocument) -> list[dict[str, Any]]:
     """Return the plan's follow-up stages and their checks. Times are in seconds from the end of the run."""
     return [
         {
@@ -256,19 +257,19 @@ def build_stage_rows(plan: Mapping[str, Any]) -> list[dict[str, Any]]:
     ]
 
 
-def is_irreversible(spec: Mapping[str, Any]) -> bool:
+def is_irreversible(spec: StepSpec) -> bool:
     """Return True if the plan step is destructive or declares a loss."""
     return spec.get("risk") == "destructive" or bool(list_step_losses(spec))
 
 
-def list_step_losses(spec: Mapping[str, Any]) -> list[str]:
+def list_step_losses(spec: StepSpec) -> list[str]:
     """Return the losses that approvers accept for a step. A destructive preview replaces the generic text."""
     previewed = [preview["loses"] for preview in spec.get("airlock", {}).values()]
     generic_losses = [str(spec["lost"])] if spec.get("lost") and not previewed else []
     return list(dict.fromkeys([*spec.get("losses", []), *previewed, *generic_losses]))
 
 
-def list_destructive_previews(plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+def list_destructive_previews(plan: PlanDocument) -> list[dict[str, Any]]:
     """Return the display context of each destructive part's preview."""
     return [
         {
@@ -291,7 +292,7 @@ def _format_timestamp(iso_timestamp: str | None) -> str:
     return f"{datetime.fromisoformat(iso_timestamp):%d %b %Y, %H:%M:%S} UTC" if iso_timestamp else ""
 
 
-def _get_loss_window_seconds(preview: Mapping[str, Any]) -> float | None:
+def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
     """Return the length of the data loss window, or None unless both ends are known."""
     if not (preview["lost_from"] and preview["lost_until"]):
         return None
@@ -300,16 +301,16 @@ def _get_loss_window_seconds(preview: Mapping[str, Any]) -> float | None:
     ).total_seconds()
 
 
-def _describe_irreversible_step(spec: Mapping[str, Any]) -> str:
+def _describe_irreversible_step(spec: StepSpec) -> str:
     losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "What it deletes stays deleted."
     return f"this cannot be undone: {losses_text} You can still roll forward."
 
 
-def _is_uninterruptible(spec: Mapping[str, Any]) -> bool:
+def _is_uninterruptible(spec: StepSpec) -> bool:
     return not spec.get("interruptible", True)
 
 
-def _describe_uninterruptible(spec: Mapping[str, Any]) -> str:
+def _describe_uninterruptible(spec: StepSpec) -> str:
     return f"once sent, it runs at {get_executor_name(spec)} to its end; pausing or cancelling waits for it."
 
 

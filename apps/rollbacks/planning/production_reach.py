@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
 
 from apps.approvals.rules.matching import is_production
 from apps.approvals.rules.slots import join_names
@@ -12,6 +11,7 @@ from apps.deployments.models import Environment
 from apps.deployments.production.account_usage import get_roles_reaching_production
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.rollbacks.planning.plan_types import StepSpec
 from apps.timeline.exceptions import ApplicationError
 from rollback_portal.sdk.contract import Risk
 
@@ -30,7 +30,7 @@ def get_production_roles(environment: Environment) -> frozenset[str]:
     )
 
 
-def has_changing_step(steps: Iterable[Mapping[str, Any]], roles: frozenset[str]) -> bool:
+def has_changing_step(steps: Iterable[StepSpec], roles: frozenset[str]) -> bool:
     """Return True if a planned step makes a change through one of these roles."""
     return any(
         step["role"] in roles and _is_changing_action(step["role"], step["provider"], step["action"], step["risk"])
@@ -48,7 +48,7 @@ def reject_drill_playbook(definition: Definition, environment: Environment) -> N
         )
 
 
-def explain_production_impact(environment: Environment, steps: Iterable[Mapping[str, Any]]) -> list[str]:
+def explain_production_impact(environment: Environment, steps: Iterable[StepSpec]) -> list[str]:
     """Explain which planned steps change production although their environment is not a production one."""
     positions_by_resource: dict[str, list[int]] = {}
     for role, production_use in (

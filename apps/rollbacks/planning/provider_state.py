@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from django.db import connections
 
+from apps.rollbacks.planning.plan_types import PreviewSpec, StepSpec
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -31,7 +31,7 @@ MAX_CONCURRENT_READS = 6
 class PartReading:
     """One part of one step to observe during planning, and the results."""
 
-    spec: dict[str, Any]
+    spec: StepSpec
     provider: Provider
     access: ConnectionConfig
     call: ActionCall
@@ -146,7 +146,7 @@ def review_destructive_call(provider: Provider, access: ConnectionConfig, call: 
     return DestructiveReview(preview, tuple(preview.refusals) if preview else ())
 
 
-def serialize_preview(preview: DestructivePreview) -> dict[str, Any]:
+def serialize_preview(preview: DestructivePreview) -> PreviewSpec:
     """Serialize the preview that approvers accept as part of the plan. Times are in UTC."""
     return {
         "loses": preview.loses,

@@ -5,8 +5,8 @@ A rollback reverts the code of several releases while their migrations remain, s
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
@@ -19,6 +19,7 @@ from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind
 from apps.playbooks.documents.placeholders import escape_braces
+from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 
 ADDITIVE = "additive"
 
@@ -60,6 +61,18 @@ class AppliedMigration:
         if self.fit == Compatibility.NEEDS_STEP:
             return "removes or changes what older code reads, and can be undone"
         return "removes or changes what older code reads, and cannot be undone: write one that compensates for it"
+
+    def as_json(self) -> MigrationSpec:
+        """Serialize the migration for the plan and the API."""
+        return {
+            "id": self.id,
+            "version": self.version,
+            "kind": self.kind,
+            "reversible": self.reversible,
+            "down": self.down,
+            "fit": str(self.fit),
+            "because": self.because,
+        }
 
 
 @dataclass(frozen=True)
@@ -127,24 +140,21 @@ class SchemaVerdict:
         labels = breaking_ids[:3] + ([f"{len(breaking_ids) - 3} more"] if len(breaking_ids) > 3 else [])
         return f"migration{'' if len(breaking_ids) == 1 else 's'} {join_names(labels, 'and')}"
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> SchemaVerdictSpec:
         """Serialize the verdict for the plan and the API."""
         return {
             "fit": str(self.compatibility),
             "met": self.is_satisfied,
             "because": self.because,
             "steps": list(self.steps),
-            "migrations": [
-                {**asdict(migration), "fit": str(migration.fit), "because": migration.because}
-                for migration in self.migrations
-            ],
+            "migrations": [migration.as_json() for migration in self.migrations],
         }
 
 
-def get_plan_verdict(plan: Mapping[str, Any]) -> dict[str, Any] | None:
+def get_plan_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
     """Return the verdict of an approved plan, or None for a roll-forward or an older plan that has none."""
     if "schema" in plan:
-        return dict(plan["schema"])
+        return plan["schema"].copy()
     if plan["kind"] != "rollback" or any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
         return None
     return SchemaVerdict(plan["target"]["version"]).as_json()
@@ -174,7 +184,7 @@ def map_migrations_since(
     }
 
 
-def find_database_steps(steps: Iterable[Mapping[str, Any]]) -> tuple[int, ...]:
+def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:
     """Return the positions of the planned steps that change or restore the database."""
     return tuple(
         step["position"]

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
 
 from django.utils import timezone
 
@@ -12,13 +11,14 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import fetch_host_report
 from apps.deployments.production.live_status import get_live_status
 from apps.deployments.targets import candidates
+from apps.rollbacks.planning.plan_types import StepSpec
 from apps.timeline.exceptions import InvalidInputError
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 
 
 def require_available_target(
-    environment: Environment, target: Deployment, kind: str, steps: Sequence[Mapping[str, Any]]
+    environment: Environment, target: Deployment, kind: str, steps: Sequence[StepSpec]
 ) -> None:
     """Raise `InvalidInputError` if the hosting provider can no longer serve the rollback target.
 

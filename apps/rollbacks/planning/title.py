@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, tzinfo
-from typing import Any
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.deployments.versions import SHORT_COMMIT_LENGTH
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
 
-Steps = Sequence[Mapping[str, Any]]
+Steps = Sequence[StepSpec]
 
 DATA_ROLES = frozenset({"database", "backend"})  # roles that store data
 FLAG_STATE_BY_ACTION = {"flags_off": "off", "flags_on": "on"}
@@ -31,7 +31,7 @@ class Title:
     short: str
 
 
-def build_title(plan: Mapping[str, Any], playbook_name: str, zone: tzinfo) -> Title:
+def build_title(plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
     """Return a plan's title, with times formatted in `zone`."""
     service = plan["service"]["slug"]
     action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
@@ -47,12 +47,12 @@ def build_title(plan: Mapping[str, Any], playbook_name: str, zone: tzinfo) -> Ti
     )
 
 
-def build_run_title(rollback: Rollback, plan: Mapping[str, Any]) -> Title:
+def build_run_title(rollback: Rollback, plan: PlanDocument) -> Title:
     """Build a run's title from its plan, since its stored title may use older wording."""
     return build_title(plan, rollback.revision.playbook.name, get_organisation_time_zone(rollback.organisation))
 
 
-def overwrites_data(step: Mapping[str, Any]) -> bool:
+def overwrites_data(step: StepSpec) -> bool:
     """Return True if the plan step replaces current data."""
     return step["kind"] == "action" and step["role"] in DATA_ROLES and step["risk"] == "destructive"
 
@@ -72,7 +72,7 @@ def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
     )
 
 
-def _build_release_title(service: str, plan: Mapping[str, Any]) -> Title | None:
+def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
     """Name the version that goes live, if an automated or manual step deploys it."""
     target = plan["target"]
     if not any(
@@ -85,7 +85,7 @@ def _build_release_title(service: str, plan: Mapping[str, Any]) -> Title | None:
     return Title(f"Roll back {service} to {target['version']}", f"rollback to {target['version']}")
 
 
-def _build_variable_title(service: str, steps: Steps, target: Mapping[str, str]) -> Title | None:
+def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> Title | None:
     for step in steps:
         if step["action"] == "put_variable_back":
             name = step["parameters"]["variable"]
@@ -131,14 +131,14 @@ def _format_time(local_time: datetime) -> str:
     return f"{local_time.day} {local_time:%b %Y, %H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
 
 
-def _can_change_release(step: Mapping[str, Any]) -> bool:
+def _can_change_release(step: StepSpec) -> bool:
     return step["kind"] == "human" or bool(step.get("changes_release"))
 
 
-def _mentions_target(step: Mapping[str, Any], target: Mapping[str, str]) -> bool:
+def _mentions_target(step: StepSpec, target: DeploymentRef) -> bool:
     """Return True if the step refers to the target by reference, version or commit."""
     step_text = json.dumps([step.get("parameters"), step.get("instructions")], ensure_ascii=False)
-    identifiers = [target[name] for name in ("reference", "version", "commit")]
+    identifiers = [target["reference"], target["version"], target["commit"]]
     if any(name and re.search(rf"(?<![\w.-]){re.escape(name)}(?![\w-]|\.\d)", step_text) for name in identifiers):
         return True
     commit = target["commit"][:SHORT_COMMIT_LENGTH].lower()  # abbreviations vary in length

@@ -11,6 +11,7 @@ from apps.rollbacks.engine import scheduler
 from apps.rollbacks.lease.snapshot import StepSnapshot, build_snapshot
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import StepState
 
 
@@ -32,7 +33,7 @@ class ActiveToggle:
         return asdict(self)
 
 
-def list_active_toggles(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> list[ActiveToggle]:
+def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> list[ActiveToggle]:
     """Return the run's active toggles. Runs no queries if the steps' attempts are prefetched."""
     snapshots, steps_by_position = _snapshot_if_toggled(rollback, plan, steps), {step.position: step for step in steps}
     toggles = []
@@ -98,7 +99,7 @@ def get_required_cleanup(rollback: Rollback, step: Step) -> str:
     return toggle_name if scheduler.is_cleanup_needed(cleanup_step, snapshots) else ""
 
 
-def _snapshot_if_toggled(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> Sequence[StepSnapshot]:
+def _snapshot_if_toggled(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> Sequence[StepSnapshot]:
     if not any("turns_on" in spec for spec in plan["steps"]):
         return ()
     return _snapshot_steps(rollback, {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}, steps)

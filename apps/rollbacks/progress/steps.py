@@ -20,6 +20,7 @@ from apps.rollbacks.effects import describe_uninterruptible_step, list_part_resu
 from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import describe_step, format_step_approvers, get_executor_name
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, AttemptState, StepApprovalState
 from apps.rollbacks.verification import hold_time, row_counts
 
@@ -40,7 +41,7 @@ EXPANDED_STATES = STEP_IN_PROGRESS_STATES | FAILED_STATES
 
 
 def build_step_rows(
-    rollback: Rollback, steps: list[Step], plan: Mapping[str, Any], role_labels: Mapping[str, str]
+    rollback: Rollback, steps: list[Step], plan: PlanDocument, role_labels: Mapping[str, str]
 ) -> list[dict[str, Any]]:
     """Return the `parts/_step_row.html` context for each step. The steps' attempts should be prefetched."""
     logs = _load_logs(rollback)
@@ -53,7 +54,7 @@ def build_step_rows(
     ]
 
 
-def build_step_outlines(rollback: Rollback, steps: list[Step], plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+def build_step_outlines(rollback: Rollback, steps: list[Step], plan: PlanDocument) -> list[dict[str, Any]]:
     """Return only each step's state and how cancelling affects it. Runs no queries."""
     return [_build_outline(rollback, step, spec) for step, spec in zip(steps, plan["steps"], strict=True)]
 
@@ -103,7 +104,7 @@ def get_support_url(step: Step) -> str:
     return registry.get_provider(step.provider).support if step.provider and step.state in FAILED_STATES else ""
 
 
-def _build_outline(rollback: Rollback, step: Step, spec: Mapping[str, Any]) -> dict[str, Any]:
+def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, Any]:
     row = {"position": step.position, "title": step.name, "state": step.state, "by_hand": step.kind == "human"}
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
@@ -114,13 +115,13 @@ def _build_outline(rollback: Rollback, step: Step, spec: Mapping[str, Any]) -> d
     }
 
 
-def _build_row(rollback: Rollback, step: Step, spec: Mapping[str, Any], log: list[dict[str, Any]]) -> dict[str, Any]:
+def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[str, Any]]) -> dict[str, Any]:
     in_progress = step.state in STEP_IN_PROGRESS_STATES and rollback.state not in FINAL_STATES
     counts = row_counts.build_table_rows(step.baseline) if step.kind == "check" else []
     elapsed_seconds = (
         (step.finished_at - step.started_at).total_seconds() if step.started_at and step.finished_at else None
     )
-    row = {
+    row: dict[str, Any] = {
         "line": _format_summary(rollback, step, spec),
         "to_do": spec["instructions"] if step.kind == "human" and step.state in EXPANDED_STATES else "",
         "used": elapsed_seconds,
@@ -153,7 +154,7 @@ def _build_row(rollback: Rollback, step: Step, spec: Mapping[str, Any], log: lis
 
 
 def _build_approval_fields(
-    rollback: Rollback, step: Step, spec: Mapping[str, Any], role_labels: Mapping[str, str]
+    rollback: Rollback, step: Step, spec: StepSpec, role_labels: Mapping[str, str]
 ) -> dict[str, str]:
     """Describe the approval status of a step that has not started."""
     if (
@@ -176,7 +177,7 @@ def _build_approval_fields(
     }
 
 
-def _format_summary(rollback: Rollback, step: Step, spec: Mapping[str, Any]) -> str:
+def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     segments = [get_executor_name(spec)]
     named_parts = [part for part in spec.get("parts", []) if part]
     if named_parts:
@@ -267,7 +268,7 @@ def _build_timeout_fields(step: Step) -> dict[str, Any]:
     return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}
 
 
-def _build_long_call_fields(step: Step, spec: Mapping[str, Any]) -> dict[str, Any]:
+def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, Any]:
     """Describe the time limit of a long-running call in flight, and how cancelling affects it."""
     in_flight = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
     if in_flight is None or not spec.get("call_seconds"):
@@ -283,7 +284,7 @@ def _build_long_call_fields(step: Step, spec: Mapping[str, Any]) -> dict[str, An
     }
 
 
-def _build_provider_link(rollback: Rollback, spec: Mapping[str, Any]) -> dict[str, str]:
+def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
     """Return a link to the provider's page for the resource that the step changes, if it has one."""
     if spec["kind"] != "action":
         return {}

@@ -16,6 +16,7 @@ from django.db.models import Q
 from apps.incidents.page.timeline import build_entry
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.progress.steps import format_with_versions
 from apps.timeline.models import Event
 
@@ -95,7 +96,7 @@ class RunTimelineEntry:
     note: str = ""
 
 
-def list_run_entries(rollback: Rollback, plan: Mapping[str, Any]) -> list[RunTimelineEntry]:
+def list_run_entries(rollback: Rollback, plan: PlanDocument) -> list[RunTimelineEntry]:
     """Return the run's most recent timeline entries, latest first. One query."""
     step_kinds = {spec["position"]: spec["kind"] for spec in plan["steps"]}
     latest_events = list(_query_events(rollback).order_by("-seq")[:MAX_EVENTS_READ])

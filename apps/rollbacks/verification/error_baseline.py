@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db.models import Sum
 
 from apps.checks.http import MIN_SAMPLE_SIZE, CheckResult, run_check
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import CheckSpec
 
 BASELINE_WINDOW = timedelta(minutes=15)  # just before the bad release
 NOISE_FACTOR = 1.5  # small samples give varying error rates
 
 
-def run_url_check(run: Rollback, check: Mapping[str, Any]) -> CheckResult:
+def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     """Run a URL check, tolerating an error rate that was already present before the release.
 
     The baseline comes only from the external probe's rounds at that time. Without any, the threshold applies unchanged.

@@ -20,6 +20,7 @@ from apps.providers.connections.credentials import DecryptionError, EncryptionKe
 from apps.rollbacks import checklists, events
 from apps.rollbacks.models import Rollback, Stage
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
+from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState
 from apps.rollbacks.transitions import transition_stage
 from apps.rollbacks.verification import error_baseline
@@ -42,7 +43,7 @@ EVENT_BY_STAGE_STATE = {
 }
 
 
-def create_stages(run: Rollback, stage_specs: Sequence[Mapping[str, Any]]) -> None:
+def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
     """Schedule the follow-up stages of a run that just succeeded, and open their checklists."""
     now = database_now()
     for position, spec in enumerate(stage_specs, start=1):

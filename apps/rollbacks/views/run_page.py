@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
@@ -29,6 +28,7 @@ from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
@@ -72,7 +72,7 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
 def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     """Return the context for all viewers who may see internal details."""
     now = timezone.now()
-    plan = json.loads(bytes(rollback.plan.canonical))
+    plan = load_plan(rollback)
     steps = list(rollback.steps.prefetch_related("attempts"))
     suspect = rollback.previous if rollback.kind == "rollback" else None
     approval_card = build_card(rollback.question)
@@ -135,7 +135,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
 
 def _build_plan_context(
     rollback: Rollback,
-    plan: Mapping[str, Any],
+    plan: PlanDocument,
     steps: list[Step],
     role_labels: Mapping[str, str],
     *,
@@ -371,12 +371,12 @@ def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
     return {"done": verified, "places": total}
 
 
-def _list_traffic_steps(steps: list[Step], plan: Mapping[str, Any]) -> list[Step]:
+def _list_traffic_steps(steps: list[Step], plan: PlanDocument) -> list[Step]:
     """Return the steps that switch traffic to the target. Not every hosting step does."""
     positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
     return [step for step in steps if step.position in positions]
 
 
-def _can_change_release(spec: Mapping[str, Any]) -> bool:
+def _can_change_release(spec: StepSpec) -> bool:
     """Return True if a different release may be live after this step, as with a build or any manual step."""
     return spec["kind"] == "human" or bool(spec.get("changes_release"))

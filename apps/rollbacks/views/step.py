@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from typing import Any
 from uuid import UUID
@@ -25,6 +24,7 @@ from apps.rollbacks.interventions.options import is_in_hold_period, list_operato
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
 from apps.rollbacks.progress.steps import build_indicators, format_with_versions, get_support_url
@@ -87,7 +87,7 @@ def _render_page(
     submitted = {name: request.POST.get(name, "") for name in ("choice", "reason", "evidence")}
     default_choice = next((choice.name for choice in choices if not choice.why_not), "")
     steps = list(rollback.steps.prefetch_related("attempts"))
-    plan = json.loads(bytes(rollback.plan.canonical))
+    plan = load_plan(rollback)
     rows = annotate_cleanup(
         ({"position": run_step.position, "state": run_step.state, "title": run_step.name} for run_step in steps),
         list_active_toggles(rollback, plan, steps),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
@@ -27,6 +26,7 @@ from apps.rollbacks.effects import EffectSummary, summarise_effects
 from apps.rollbacks.interventions.options import describe_cancellation
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
 from apps.rollbacks.progress.steps import build_step_outlines
@@ -40,9 +40,7 @@ APPROVAL_EXPIRED_MESSAGE = "The approval expired during the pause. Nothing was s
 RESUME_APPROVAL_MESSAGE = "After this long pause, one more person must approve before it continues."
 
 
-def build_ballot(
-    rollback: Rollback, request: Request, card: Mapping[str, Any], plan: Mapping[str, Any]
-) -> dict[str, Any]:
+def build_ballot(rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument) -> dict[str, Any]:
     """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
     person, approval_request, now = request.person, rollback.question, timezone.now()
     permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
@@ -178,7 +176,7 @@ def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollb
 
 def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
-    plan, steps = json.loads(bytes(rollback.plan.canonical)), list(rollback.steps.prefetch_related("attempts"))
+    plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
     active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     return {

@@ -1,0 +1,255 @@
+"""Types of the stored plan JSON, and the functions that load it.
+
+The plan's hash covers these keys and stored plans are immutable, so a key is never renamed and a new key is always
+`NotRequired`. The types are checked statically only; loading a plan does not validate it.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Literal, NotRequired, TypedDict, cast
+
+from apps.approvals.rules.evaluation import ApprovalTerms
+from apps.rollbacks.models import Rollback
+
+StepKind = Literal["action", "check", "human", "gate"]
+
+
+class ConnectionRef(TypedDict):
+    """A connection, pinned to the version of its credentials at planning time."""
+
+    id: str
+    version: int
+
+
+class CheckSpec(TypedDict, total=False):
+    """The definition of a URL check or a provider check."""
+
+    # URL check
+    path: str  # relative to the environment's public URL
+    url: str
+    method: str
+    status: int
+    contains: str
+    header: dict[str, str]
+    json: dict[str, Any]
+    failing_percent: float  # maximum error rate
+
+    # Provider check
+    name: str
+    title: str
+    unit: str
+    parameters: dict[str, Any]
+    counts: bool  # compares row counts with a baseline
+
+
+class PreviewSpec(TypedDict):
+    """A serialized `DestructivePreview`. Timestamps are ISO 8601 in UTC."""
+
+    loses: str  # the loss that approvers accept
+    safety_copy: str  # the backup taken first, or why there is none
+    lost_from: str | None
+    lost_until: str | None
+
+
+class CompensationSpec(TypedDict):
+    """The call that undoes one part of an action."""
+
+    action: str
+    parameters: dict[str, Any]
+    part: str
+
+
+class BaseStepFields(TypedDict):
+    """The fields that do not depend on the step's kind."""
+
+    position: int  # starts at 1; 0 for a follow-up check
+    name: str
+    on_failure: str  # an `OnFailure` value
+    if_it_fails: NotRequired[str]  # slug of the fallback playbook
+    turns_on: NotRequired[str]  # name of a toggle, such as a maintenance page
+    turns_off: NotRequired[str]
+    losses: NotRequired[list[str]]
+    approvals: NotRequired[ApprovalTerms]  # required before this step starts
+
+
+class TimingFields(TypedDict):
+    """A step's expected duration and time limits."""
+
+    usual_seconds: float  # expected duration
+    gives_up_seconds: float  # timeout, or 0 for none
+    holds_seconds: NotRequired[int]  # how long a check must keep passing
+
+
+class ProviderFields(TypedDict, total=False):
+    """The fields of actions and provider checks."""
+
+    role: str  # connection role
+    provider: str
+    connection: ConnectionRef
+
+
+class ActionFields(TypedDict, total=False):
+    """The fields of an action. Most are copied from the provider's `Action`."""
+
+    action: str
+    parameters: dict[str, Any]
+    parts: list[str]  # applied one at a time; [""] if the action has no parts
+    idempotency_class: str  # an `IdempotencyClass` value
+    settle_seconds: float
+    max_attempts: int
+    call_seconds: float  # time limit of one call, if the provider sets one
+    undo: str  # display text; the calls are in `compensation`
+    lost: str  # generic loss text, superseded by a destructive preview
+    serves_traffic: bool
+    changes_release: bool  # missing in older plans
+    interruptible: bool  # missing in older plans
+    airlock: dict[str, PreviewSpec]  # destructive previews by part; missing in older plans
+    baseline: dict[str, dict[str, Any]]  # identity observed during planning, by part
+    compensation: dict[str, CompensationSpec]  # by part
+
+    # Messages only
+    rendered_when_sent: bool  # `parameters` is a template
+    values: dict[str, Any]  # the template's placeholder values
+    preview: dict[str, Any]  # `parameters` as rendered at planning time
+
+
+class ManualFields(TypedDict, total=False):
+    """The fields of a manual step, whose kind is "human"."""
+
+    instructions: str
+    evidence: bool  # completing the step requires evidence
+    restores: bool  # the step restores a database
+    changes: str  # what the step changes
+    expect: str  # the expected result
+
+
+class StepSpec(BaseStepFields, TimingFields, ProviderFields, ActionFields, ManualFields):
+    """A step of the plan. `kind` determines which optional fields are present."""
+
+    kind: StepKind
+    risk: NotRequired[str]  # a `Risk` value; set for actions, and for manual steps that are not safe
+    check: NotRequired[CheckSpec]
+
+
+class StageSpec(TypedDict):
+    """A stage of follow-up checks. Times are measured from the end of the run."""
+
+    title: str
+    from_minutes: int
+    until_minutes: int
+    checks: list[StepSpec]
+
+
+class OmittedStepSpec(TypedDict):
+    """A playbook step that is not part of the plan."""
+
+    name: str
+    because: str  # reason
+
+
+class MigrationSpec(TypedDict):
+    """A serialized `AppliedMigration`."""
+
+    id: str
+    version: str  # the release that introduced it
+    kind: str
+    reversible: bool
+    down: str  # how to reverse it
+    fit: str  # a `Compatibility` value
+    because: str  # explanation
+
+
+class SchemaVerdictSpec(TypedDict):
+    """A serialized `SchemaVerdict`."""
+
+    fit: str  # a `Compatibility` value
+    met: bool  # the target is compatible, or the plan also changes the database
+    because: str  # explanation
+    steps: list[int]  # positions of the steps that change the database
+    migrations: list[MigrationSpec]
+
+
+class ServiceRef(TypedDict):
+    """The service at planning time."""
+
+    id: str
+    slug: str
+
+
+class EnvironmentRef(TypedDict):
+    """The environment at planning time."""
+
+    id: str
+    name: str
+
+
+class IncidentRef(TypedDict):
+    """The incident at planning time."""
+
+    id: str
+    severity: str
+
+
+class PlaybookRef(TypedDict):
+    """The playbook revision that the plan was built from."""
+
+    slug: str
+    revision: int
+    content_hash: str
+
+
+class DeploymentRef(TypedDict):
+    """A deployment at planning time."""
+
+    id: str
+    reference: str
+    version: str
+    commit: str
+
+
+class ProductionChange(TypedDict):
+    """Marks a plan that changes production. Postgres reads it to enforce the two-person rule."""
+
+    excused_by: str  # ID of the rule that waives approval, or ""
+
+
+class PlanHeader(TypedDict):
+    """The fields that identify what a plan applies to."""
+
+    format: int
+    kind: str  # a `PlaybookKind` value
+    organisation: str  # ID
+    service: ServiceRef
+    environment: EnvironmentRef
+    incident: IncidentRef
+    requester: str  # ID
+    playbook: PlaybookRef
+    target: DeploymentRef
+    previous: DeploymentRef | None  # live at planning time
+    chosen_because: NotRequired[str]  # reason for choosing a target that was previously rolled back
+
+
+class PlanDocument(PlanHeader):
+    """The content of `Plan.canonical`."""
+
+    approvals: ApprovalTerms
+    losses: list[str]
+    confirm: str  # text that approvers must type, or ""
+    steps: list[StepSpec]
+    stays: list[str]  # what the plan does not revert
+    production: NotRequired[ProductionChange]
+    schema: NotRequired[SchemaVerdictSpec]  # only if migrations ran since the target; missing in older plans
+    left_out: NotRequired[list[OmittedStepSpec]]
+    verification: NotRequired[list[StageSpec]]  # follow-up checks
+    if_it_fails: NotRequired[str]  # slug of the fallback playbook
+
+
+def parse_plan(canonical: bytes | memoryview) -> PlanDocument:
+    """Parse a plan's canonical bytes."""
+    return cast(PlanDocument, json.loads(bytes(canonical)))
+
+
+def load_plan(rollback: Rollback) -> PlanDocument:
+    """Parse a run's current plan. Each call returns a new copy."""
+    return parse_plan(rollback.plan.canonical)
