@@ -74,7 +74,7 @@ def test_process_exits_while_hint_is_in_flight(tmp_path: Path) -> None:
 
 def test_queued_hints_are_dropped_after_failure(tmp_path: Path) -> None:
     broker = UnresponsiveBroker(tmp_path / "b.sock", hangs=False)
-    with start_process(SEND_HINTS_SCRIPT + "messenger.waiting.join()", broker.url) as process:
+    with start_process(SEND_HINTS_SCRIPT + "hint_sender.pending.join()", broker.url) as process:
         process.communicate()
     broker.close()
     assert process.returncode == 0
