@@ -59,9 +59,9 @@ def _sort_approvals_first(menu: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return sorted(menu, key=lambda section: section["title"] != "Approvals")
 
 
-def _serialize_approval_request(question: Any) -> dict[str, Any]:
-    deadlines = {"due_at": question.current_deadline, "expires_at": question.expires_at}
-    return {"title": question.title, "url": question.url, **deadlines}
+def _serialize_approval_request(approval_request: Any) -> dict[str, Any]:
+    deadlines = {"due_at": approval_request.current_deadline, "expires_at": approval_request.expires_at}
+    return {"title": approval_request.title, "url": approval_request.url, **deadlines}
 
 
 def _serialize_acknowledgement(acknowledgement: Any) -> dict[str, Any]:

@@ -35,8 +35,8 @@ def _start_watchdog() -> None:
     sys.unraisablehook = reports.put
 
 
-def _exit_on_failed_thread_start(told: SimpleQueue[Any], default_hook: Callable[[Any], object]) -> None:
-    while unraisable := told.get():
+def _exit_on_failed_thread_start(failures: SimpleQueue[Any], default_hook: Callable[[Any], object]) -> None:
+    while unraisable := failures.get():
         if "in thread started by" in (unraisable.err_msg or ""):
             os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, OUT_OF_MEMORY_MESSAGE)
             os._exit(EXIT_OUT_OF_MEMORY)

@@ -1,6 +1,7 @@
-"""One more person agrees to whatever loosens who must agree, and everybody who holds that right is told.
+"""Dual control: a change that weakens approval requirements needs a second approver.
 
-`apps.accounts.dual_control` is where a deed says that it loosens something. Tightening asks nobody.
+Everyone with the same permission is notified. Actions declare that they weaken a control through
+`apps.accounts.dual_control`. Changes that tighten a control need no approval.
 """
 
 from __future__ import annotations
@@ -93,17 +94,17 @@ def list_pending_changes(subjects: Sequence[Model]) -> list[PendingChange]:
     ]
 
 
-def apply_approved_change(question: Question, by: Any) -> None:
+def apply_approved_change(approval_request: Question, by: Any) -> None:
     """Apply the approved change as its requester, and notify everyone who has the permission."""
-    change = ControlChange.objects.get(question=question)
+    change = ControlChange.objects.get(question=approval_request)
     try:
         with transaction.atomic():
-            CHANGE_HANDLERS[change.deed](question.requester, change.arguments)
+            CHANGE_HANDLERS[change.deed](approval_request.requester, change.arguments)
     except OperationalError as error:  # two changes blocked on each other's requests
         raise ApplicationError(
             "Somebody else is changing who must approve just now. Nothing was changed; try again."
         ) from error
-    notify_approvers(question, by)
+    notify_approvers(approval_request, by)
 
 
 def store_change(approval_request: Question, action: str, arguments: Any) -> None:
@@ -137,9 +138,9 @@ def withdraw(approval_request: Question, *, by: Person) -> None:
     lifecycle.void(approval_request, by=by, reason="not wanted any more")
 
 
-def get_facts(question: Question) -> list[Fact]:
+def get_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to the approver."""
-    detail_facts = [Fact("What it says", question.rule_reason)] if question.rule_reason else []
+    detail_facts = [Fact("What it says", approval_request.rule_reason)] if approval_request.rule_reason else []
     return [*detail_facts, Fact("What it does", "It loosens who must approve a change of production.")]
 
 

@@ -28,22 +28,22 @@ CARD_PREFETCHES = (
 MAX_LISTED_ROLES = 3
 
 
-def as_json(question: Question) -> dict[str, Any]:
+def as_json(approval_request: Question) -> dict[str, Any]:
     """Serialize an approval request with its required approvers and votes."""
     return {
-        "id": str(question.pk),
-        "kind": question.kind,
-        "title": question.title,
-        "state": question.state,
-        "content_hash": question.content_hash,
-        "plan_hash": question.content_hash,  # the name used when voting
-        "requester": question.requester.email,
-        "losses": question.losses,
-        "confirm": question.confirm,
-        "asked_at": question.asked_at,
-        "facts": [{"label": fact.label, "text": fact.text} for fact in get_facts(question)],
-        **serialize_approval_status(question),
-        "html_url": settings.BASE_URL + question.url,
+        "id": str(approval_request.pk),
+        "kind": approval_request.kind,
+        "title": approval_request.title,
+        "state": approval_request.state,
+        "content_hash": approval_request.content_hash,
+        "plan_hash": approval_request.content_hash,  # the name used when voting
+        "requester": approval_request.requester.email,
+        "losses": approval_request.losses,
+        "confirm": approval_request.confirm,
+        "asked_at": approval_request.asked_at,
+        "facts": [{"label": fact.label, "text": fact.text} for fact in get_facts(approval_request)],
+        **serialize_approval_status(approval_request),
+        "html_url": settings.BASE_URL + approval_request.url,
     }
 
 

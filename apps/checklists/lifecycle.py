@@ -148,7 +148,9 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
 
 
 @transaction.atomic
-def close_from_tracker(item: Item, *, result: str, at: datetime | None, source: str, status: str, url: str) -> bool:
+def close_from_tracker(
+    item: Item, *, result: str, closed_at: datetime | None, source: str, status: str, url: str
+) -> bool:
     """Close an item because its issue was closed in an issue tracker. Return True if the item changed.
 
     No completion is created. A result that a person set after `closed_at` takes precedence, as does any such result if
@@ -156,7 +158,7 @@ def close_from_tracker(item: Item, *, result: str, at: datetime | None, source: 
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
     latest = item.ticks.first()
-    if item.state != OPEN or (latest and (at is None or latest.at >= at)):
+    if item.state != OPEN or (latest and (closed_at is None or latest.at >= closed_at)):
         return False
     apply_result(item, result)
     item.save(update_fields=["state"])
@@ -169,7 +171,7 @@ def close_from_tracker(item: Item, *, result: str, at: datetime | None, source: 
         source=source,
         status=status,
         url=url,
-        closed_at=at.isoformat() if at else "",
+        closed_at=closed_at.isoformat() if closed_at else "",
         checklist=item.checklist.title,
     )
     return True

@@ -54,12 +54,14 @@ urlpatterns = [
     path("routes/<uuid:pk>/retirement/", routes.retire_route, name="retire_route"),
     path("incidents/<uuid:pk>/messages/", routes.delivery_log, name="sent"),
     path("incidents/<uuid:pk>/counterparts/", routes.link_external_incident, name="create_counterpart"),
-    path("incidents/<uuid:pk>/updates/<uuid:one>/sendings/<uuid:route>/", routes.send_to_route, name="send"),
+    path("incidents/<uuid:pk>/updates/<uuid:update_id>/sendings/<uuid:route>/", routes.send_to_route, name="send"),
     path("incidents/<uuid:pk>/links/", shared_links.link_list, name="links"),
-    path("incidents/<uuid:pk>/links/<uuid:one>/revocation/", shared_links.revoke_link, name="revocation"),
+    path("incidents/<uuid:pk>/links/<uuid:link_id>/revocation/", shared_links.revoke_link, name="revocation"),
     path("incidents/<uuid:pk>/updates/", updates.create_update, name="create_update"),
-    path("incidents/<uuid:pk>/updates/<uuid:one>/", updates.edit_update, name="edit_update"),
+    path("incidents/<uuid:pk>/updates/<uuid:update_id>/", updates.edit_update, name="edit_update"),
     path("incidents/<uuid:pk>/public-silence/", updates.mark_not_public, name="create_public_silence"),
     path("incidents/<uuid:pk>/updates/waiting/", updates.pending_updates, name="waiting"),
-    path("incidents/<uuid:pk>/updates/waiting/<uuid:one>/withdrawal/", updates.withdraw_update, name="withdrawal"),
+    path(
+        "incidents/<uuid:pk>/updates/waiting/<uuid:update_id>/withdrawal/", updates.withdraw_update, name="withdrawal"
+    ),
 ]

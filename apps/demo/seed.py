@@ -205,7 +205,7 @@ def _open_status_page(environment: Environment, by: Person) -> None:
     """Open the public status page and enable subscriptions."""
     organisation, name = environment.organisation, environment.service.name
     email_connection = Connection.objects.get(organisation=organisation, provider="resend")
-    public_page.configure(organisation, by=by, open=True, words="", names={environment.pk: name}, mail=email_connection)
+    public_page.configure(organisation, by=by, open=True, intro="", names={environment.pk: name}, mail=email_connection)
 
 
 def _declare_incident(environment: Environment, people: Mapping[str, Person]) -> Incident:

@@ -101,15 +101,17 @@ class Dependency(OrganisationRow):
 
 
 class Environment(OrganisationRow):
-    """Where a service runs: its public address, how to see which version answers, who is called to change it.
+    """Where a service runs: its public URL, how to read its live version, and the connections that change it.
 
-    `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}. `probe`
-    is {"paths": [...], "every_seconds": 10}: what the outside probe asks for. `host_says` is what the
-    hosting provider answered last: {"at", "live", "source", "pinned", "addresses", "shares", "problem", "by_hand"}, the
-    last being what it said while nothing was rolled back. `address_says` is which version the public address told last:
-    {"at", "version"}. `live` is what follows from both and from registrations: `live_by` names who said so (host,
-    address, run or registration), `live_seen_at` when last. `desired` is the release that the host is rolling out,
-    until that rollout completes or is undone; `stuck_reason` is set while it is stuck.
+    - `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
+    - `probe` configures the external probe: {"paths": [...], "every_seconds": 10}.
+    - `host_says` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
+      "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
+    - `address_says` is the version last read from the public URL: {"at", "version"}.
+    - `live` is derived from both and from registrations. `live_by` names its source (host, address, run or
+      registration), and `live_seen_at` is when that source last confirmed it.
+    - `desired` is the release being rolled out, until the rollout completes or is undone. `stuck_reason` is set while
+      the rollout is stuck.
     """
 
     service = TenantForeignKey(Service, related_name="environments")

@@ -84,18 +84,18 @@ class ReleasePicker(QuerySetPicker):
         return " · ".join(filter(None, (f"{deployed_at:%-d %b %Y, %H:%M}", row.author)))
 
 
-def build_environment_picker(person: Any, of: str) -> EnvironmentPicker:
-    """Offer the environments that the person can see or, if `of` names a permission, those where they have it."""
-    visible = filter_by_visibility(Environment.objects.visible_to(person), get_visibility(person, of or SEE))
+def build_environment_picker(person: Any, qualifier: str) -> EnvironmentPicker:
+    """Offer the environments that the person can see, or those where they have the permission `qualifier`."""
+    visible = filter_by_visibility(Environment.objects.visible_to(person), get_visibility(person, qualifier or SEE))
     return EnvironmentPicker(visible.select_related("service").order_by("service__name", PRODUCTION_FIRST, "name"))
 
 
-def build_service_picker(person: Any, of: str) -> ServicePicker:
+def build_service_picker(person: Any, qualifier: str) -> ServicePicker:
     """Offer the services that the person can see."""
     return ServicePicker(Service.objects.visible_to(person).order_by("name", "slug"))
 
 
-def build_scope_picker(person: Any, of: str) -> CompositePicker:
+def build_scope_picker(person: Any, qualifier: str) -> CompositePicker:
     """Offer both services and environments, for settings that can apply to either."""
     return CompositePicker(
         {
@@ -105,7 +105,7 @@ def build_scope_picker(person: Any, of: str) -> CompositePicker:
     )
 
 
-def build_freeze_scope_picker(person: Any, of: str) -> CompositePicker:
+def build_freeze_scope_picker(person: Any, qualifier: str) -> CompositePicker:
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
     global_choice = Choice("all", "Every organisation of this installation", instance="all")
     return CompositePicker(
@@ -115,11 +115,11 @@ def build_freeze_scope_picker(person: Any, of: str) -> CompositePicker:
     )
 
 
-def build_release_picker(person: Any, of: str) -> ReleasePicker:
-    """Offer the deployments of the environment whose id is `of`."""
+def build_release_picker(person: Any, qualifier: str) -> ReleasePicker:
+    """Offer the deployments of the environment whose id is `qualifier`."""
     visible = Deployment.objects.visible_to(person).order_by("-deployed_at")
     try:
-        deployments = visible.filter(environment_id=UUID(of))
+        deployments = visible.filter(environment_id=UUID(qualifier))
     except ValueError:
         deployments = visible.none()
     return ReleasePicker(filter_by_visibility(deployments, get_release_visibility(person)))

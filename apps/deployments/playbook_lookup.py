@@ -15,21 +15,21 @@ class PlaybookLookup:
     """Callbacks that report whether a playbook slug exists, and which published playbooks fit an environment."""
 
     exists: Callable[[Any, str], bool]
-    fitting: Callable[[Environment], Collection[str]]
+    list_applicable: Callable[[Environment], Collection[str]]
 
 
 _lookups: list[PlaybookLookup] = []
 
 
 def register_playbook_lookup(
-    *, exists: Callable[[Any, str], bool], fitting: Callable[[Environment], Collection[str]]
+    *, exists: Callable[[Any, str], bool], list_applicable: Callable[[Environment], Collection[str]]
 ) -> None:
     """Register the playbook callbacks. Called once, from an app's ready().
 
     `exists(organisation_id, slug)` tests for a playbook. `fitting(environment)` returns the slugs of published rollback
     playbooks whose connection roles the environment fills.
     """
-    _lookups[:] = [PlaybookLookup(exists, fitting)]
+    _lookups[:] = [PlaybookLookup(exists, list_applicable)]
 
 
 def validate_playbook_slug(environment: Environment, slug: str) -> str:
@@ -42,7 +42,7 @@ def validate_playbook_slug(environment: Environment, slug: str) -> str:
 
 def has_rollback_playbook(environment: Environment, deployment: Deployment | None) -> bool:
     """Return True if the deployment's own playbook fits the environment or, without one, any published one does."""
-    matching_slugs = _lookups[0].fitting(environment) if _lookups else ()
+    matching_slugs = _lookups[0].list_applicable(environment) if _lookups else ()
     if deployment and deployment.playbook:
         return not _lookups or deployment.playbook in matching_slugs
     return bool(matching_slugs)

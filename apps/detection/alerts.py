@@ -37,14 +37,14 @@ WHERE alert.id = changed.id
 """
 
 
-def handle_webhook(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
+def handle_webhook(sender: Any, *, connection: Connection, payload: Mapping[str, Any], **_: Any) -> None:
     """Apply the alerts of a signed delivery, in the transaction that takes it.
 
     A delivery can hold thousands of alerts. They are read and written in bulk, and each incident gets one timeline
     entry for those that began, one for those that ended, and one for each reason why some were late.
     """
     hook = registry.get_provider(connection.provider).hook
-    incoming = {alert.key: alert for alert in hook.alerts(told)} if hook else {}
+    incoming = {alert.key: alert for alert in hook.alerts(payload)} if hook else {}
     rules = list(_get_active_rules(connection).select_related("environment__service")) if incoming else []
     if not rules:
         return

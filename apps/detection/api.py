@@ -42,7 +42,7 @@ class NewWatch(Placed):
     """The playbook whose triggers to watch, and the environment to watch them in."""
 
     playbook: str = Field(description="Slug of a published playbook")
-    severity: Annotated[str, rest_api.OneOf(Severity, named=True)] = Field(
+    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)] = Field(
         "P1", description="Of the incident that it declares where none is open"
     )
 
@@ -65,7 +65,7 @@ class NewAlertRule(Placed):
 
     connection: str | None = Field(None, description="The id of the connection that they come from; any without it")
     labels: dict[str, str] = Field({}, description="Each of them must be there")
-    severity: Annotated[str, rest_api.OneOf(Severity, named=True)]
+    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     externally_visible: bool = False
 
 

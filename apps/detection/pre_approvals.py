@@ -107,7 +107,9 @@ def evaluate_policy(watch: Watch) -> PolicyDecision:
     revision = watch.playbook.published
     assert revision is not None
     definition = get_definition(revision)
-    situation = Situation("rollback.start", watch.severity, definition.slug, (EnvironmentScope.of(watch.environment),))
+    situation = Situation(
+        "rollback.start", watch.severity, definition.slug, (EnvironmentScope.from_environment(watch.environment),)
+    )
     return evaluate_automatic_action(
         watch.environment, situation, build_playbook_rule(definition, revision.number, watch.severity)
     )
@@ -170,9 +172,9 @@ def start_rollback(proposal: Proposal) -> None:
         raise ApplicationError(cause.diag.message_primary) from error
 
 
-def on_granted(question: Question, by: Any) -> None:
+def on_granted(approval_request: Question, by: Any) -> None:
     """Write the audit event for a pre-approval that has come into force."""
-    pre_approval = _get_for_request(question)
+    pre_approval = _get_for_request(approval_request)
     watch = pre_approval.watch
     record_event(
         events.PRE_APPROVAL_GRANTED,
@@ -184,19 +186,19 @@ def on_granted(question: Question, by: Any) -> None:
     )
 
 
-def on_rejected(question: Question, by: Any) -> None:
+def on_rejected(approval_request: Question, by: Any) -> None:
     """End a pre-approval whose request was rejected."""
-    _close(_get_for_request(question), by, "somebody rejected it")
+    _close(_get_for_request(approval_request), by, "somebody rejected it")
 
 
-def on_expired(question: Question) -> None:
+def on_expired(approval_request: Question) -> None:
     """End a pre-approval whose request expired."""
-    _close(_get_for_request(question), SYSTEM, "the request expired")
+    _close(_get_for_request(approval_request), SYSTEM, "the request expired")
 
 
-def list_facts(question: Question) -> Sequence[Fact]:
+def list_facts(approval_request: Question) -> Sequence[Fact]:
     """Return the facts shown to approvers."""
-    pre_approval = _get_for_request(question)
+    pre_approval = _get_for_request(approval_request)
     definition = get_definition(pre_approval.revision)
     triggers = "; ".join(describe_trigger(trigger) for trigger in definition.triggers if is_measurable(trigger))
     return [

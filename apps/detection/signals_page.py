@@ -152,7 +152,7 @@ def _serialize_pre_approval(summary: WatchSummary) -> dict[str, Any] | None:
 def summarise_triggers(watch: Watch) -> list[TriggerSummary]:
     """Return each trigger of a watch with its current status."""
     keyed_triggers = [(trigger, get_trigger_key(trigger)) for trigger in list_triggers(watch)]
-    states = {key: TriggerState.of(row) for key, row in watch.seen.items()}
+    states = {key: TriggerState.from_json(row) for key, row in watch.seen.items()}
     return [TriggerSummary(trigger, states.get(key), watch.modes.get(key, AUTO)) for trigger, key in keyed_triggers]
 
 

@@ -32,7 +32,7 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
             stored_state = watch.seen.get(get_trigger_key(trigger))
             if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
                 continue
-            trigger_state, live_since = TriggerState.of(stored_state), watch.environment.live_since
+            trigger_state, live_since = TriggerState.from_json(stored_state), watch.environment.live_since
             if trigger_state.value is None or (live_since and trigger_state.at - _get_max_window(trigger) < live_since):
                 continue
             text = trigger_state.text.rstrip(".")

@@ -39,7 +39,7 @@ class TriggerState:
     met: bool = False
 
     @classmethod
-    def of(cls, stored: Mapping[str, Any]) -> TriggerState:
+    def from_json(cls, stored: Mapping[str, Any]) -> TriggerState:
         """Deserialize an entry of `Watch.seen`."""
         timestamps = {
             name: datetime.fromisoformat(stored[name]) if stored[name] else None for name in ("at", "since", "high_at")

@@ -30,7 +30,7 @@ def create_report(
 ) -> UserReport:
     """Store one user's report, entered by `by`, and link it to the environment's open incident.
 
-    `critical` means that the user cannot work. `token_owner_id` is the person accountable for an API client. Raises
+    `critical` means that the user cannot work. `answers` is the person accountable for an API client. Raises
     `ForbiddenError` or `InvalidInputError`.
     """
     may(by, DECLARE, environment).raise_if_denied()

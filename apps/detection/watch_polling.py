@@ -72,7 +72,7 @@ def _store_readings(claimed: Watch, readings: Mapping[str, tuple[Trigger, Metric
     if watch.look_at != claimed.look_at or watch.ended_at:
         return {}
     now = database_now()
-    previous_states = {key: TriggerState.of(row) for key, row in watch.seen.items()}
+    previous_states = {key: TriggerState.from_json(row) for key, row in watch.seen.items()}
     states = {
         key: evaluate_trigger(trigger, reading, previous_states.get(key), now)
         for key, (trigger, reading) in readings.items()

@@ -24,9 +24,11 @@ def get_non_production_environments(person: Any) -> QuerySet[Environment]:
     return build_environment_picker(person, DECLARE).rows.filter(non_production_filter())
 
 
-def get_drill_environments(person: Any, of: str) -> EnvironmentPicker:
-    """Return the environments that have every connection used by the playbook with the slug `of`."""
-    matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=of).select_related("published")
+def get_drill_environments(person: Any, qualifier: str) -> EnvironmentPicker:
+    """Return the environments that have every connection used by the playbook with the slug `qualifier`."""
+    matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=qualifier).select_related(
+        "published"
+    )
     if (playbook := matches.first()) is None:
         return EnvironmentPicker(Environment.objects.none())
     candidates = get_non_production_environments(person)

@@ -23,8 +23,8 @@ def may_lead(by: Any, incident: Incident) -> PermissionResult:
 
 def may_read_audit_log(request: Request) -> PermissionResult:
     """Check whether the requester may read the audit log. It is one hash chain, so access is all or nothing."""
-    by = getattr(request, "actor", None) or request.person
-    return may(by, SEE_INTERNAL) if may(by, SEE) else may(by, SEE)
+    actor = getattr(request, "actor", None) or request.person
+    return may(actor, SEE_INTERNAL) if may(actor, SEE) else may(actor, SEE)
 
 
 def can_see_internal(by: Any, incident: Incident | None = None) -> bool:

@@ -44,7 +44,7 @@ def create_from_upload(organisation: Organisation, *, by: Any, data: bytes, name
 
 
 @transaction.atomic
-def correct(document: Document, *, by: Any, line: int, wish: str) -> Document:
+def correct(document: Document, *, by: Any, line: int, correction: str) -> Document:
     """Reassign the block that starts at `line` to another section, a person or the portal, and rebuild the drafts.
 
     Raises `ForbiddenError`, `InvalidInputError` for an unknown correction, or `ApplicationError` if a draft has since
@@ -52,7 +52,7 @@ def correct(document: Document, *, by: Any, line: int, wish: str) -> Document:
     """
     permissions.may_edit(by, document).raise_if_denied()
     document = Document.objects.select_for_update().get(pk=document.pk)
-    if wish not in {*BlockCategory, MANUAL_CHOICE} and not is_suggestion_key(wish):
+    if correction not in {*BlockCategory, MANUAL_CHOICE} and not is_suggestion_key(correction):
         raise InvalidInputError("This cannot be done with a line of a document. Nothing was changed.", field="wish")
     if not is_correctable(document):
         raise ApplicationError(
@@ -60,7 +60,7 @@ def correct(document: Document, *, by: Any, line: int, wish: str) -> Document:
         )
     corrections = {
         int(line_number): stored_correction for line_number, stored_correction in document.corrections.items()
-    } | {line: wish}
+    } | {line: correction}
     imported = _parse_or_raise(bytes(document.original), corrections, "Nothing was changed.")
     document.corrections = {
         str(line_number): stored_correction for line_number, stored_correction in corrections.items()

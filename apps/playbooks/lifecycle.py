@@ -74,7 +74,7 @@ def revise(revision: Revision, *, by: Any, content: str, edits: int) -> Revision
 
 @transaction.atomic
 def publish(
-    revision: Revision, *, by: Any, comment: str, edits: int | None = None, said: Justifications | None = None
+    revision: Revision, *, by: Any, comment: str, edits: int | None = None, justifications: Justifications | None = None
 ) -> Revision:
     """Publish a draft as the revision that new plans use. Runs in progress keep their revision.
 
@@ -96,7 +96,7 @@ def publish(
     _require_not_superseded(revision, playbook)
     lint_report = _require_no_lint_errors(revision)
     revision.reasons = publication.collect_justifications(
-        revision, lint_report.warnings, said or Justifications(default=comment), by=by
+        revision, lint_report.warnings, justifications or Justifications(default=comment), by=by
     )
     revision.comment = comment
     if review.request_review(revision, playbook, by=by):
@@ -105,20 +105,20 @@ def publish(
     return _publish(playbook, revision, definition, by=by)
 
 
-def on_publication_granted(question: Question, by: Any) -> None:
+def on_publication_granted(approval_request: Question, by: Any) -> None:
     """Publish the approved revision on behalf of the requester, in the transaction of the deciding vote."""
     unlocked_revision = Revision.objects.select_related("playbook").get(
-        pk=question.subject_id, organisation_id=question.organisation_id
+        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
     )
     playbook = _lock_playbook(unlocked_revision.playbook)
     revision = playbook.revisions.select_for_update().get(pk=unlocked_revision.pk)
     _require_draft(revision)
-    review.require_unchanged(revision, question)
+    review.require_unchanged(revision, approval_request)
     definition = library.get_definition(revision)
     _require_not_superseded(revision, playbook)
     _require_no_lint_errors(revision)
-    _publish(playbook, revision, definition, by=question.requester)
-    notify_approvers(question, by)
+    _publish(playbook, revision, definition, by=approval_request.requester)
+    notify_approvers(approval_request, by)
 
 
 @transaction.atomic

@@ -23,12 +23,12 @@ class PlaybookPicker(QuerySetPicker):
         return self.rows.order_by(F("last_used_at").desc(nulls_last=True), "name")
 
 
-def available_playbooks(person: Any, of: str) -> PlaybookPicker:
-    """Return the playbooks that new plans may use, limited to the kind `of` if it is given."""
+def available_playbooks(person: Any, qualifier: str) -> PlaybookPicker:
+    """Return the playbooks that new plans may use, limited to the kind `qualifier` if it is given."""
     available = get_available(person.organisation_id)
-    return PlaybookPicker(available.filter(kind=of) if of else available)
+    return PlaybookPicker(available.filter(kind=qualifier) if qualifier else available)
 
 
-def all_published_playbooks(person: Any, of: str) -> PlaybookPicker:
+def all_published_playbooks(person: Any, qualifier: str) -> PlaybookPicker:
     """Return all published playbooks, including retired ones, for historical reports."""
     return PlaybookPicker(get_playbooks(person.organisation_id).filter(published__isnull=False))

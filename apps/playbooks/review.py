@@ -94,11 +94,11 @@ def describe_weakening(revision: Revision, playbook: Playbook) -> str:
     return find_weakening(get_definition(revision), current_definition, list_approver_roles(playbook.organisation_id))
 
 
-def list_facts(question: Question) -> list[lifecycle.Fact]:
+def list_facts(approval_request: Question) -> list[lifecycle.Fact]:
     """Return the facts shown to approvers."""
-    revision = Revision.objects.select_related("playbook").get(pk=question.subject_id)
+    revision = Revision.objects.select_related("playbook").get(pk=approval_request.subject_id)
     weakening = describe_weakening(revision, revision.playbook)
-    base_facts = [lifecycle.Fact("Why", question.rule_reason)] if question.rule_reason else []
+    base_facts = [lifecycle.Fact("Why", approval_request.rule_reason)] if approval_request.rule_reason else []
     return (
         [*base_facts, lifecycle.Fact("Who must approve it", f"It loosens a control: {weakening}.")]
         if weakening

@@ -28,7 +28,7 @@ POLL_INTERVAL = timedelta(minutes=10)
 MAX_POLLS_PER_ROUND = 20  # the rest wait for later rounds
 
 
-def handle_webhook(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
+def handle_webhook(sender: Any, *, connection: Connection, payload: Mapping[str, Any], **_: Any) -> None:
     """Close the tasks whose issues a signed webhook reports as closed. Runs in the delivery's transaction."""
     tracker = _get_tracking_provider(connection)
     if tracker is None:
@@ -36,7 +36,7 @@ def handle_webhook(sender: Any, *, connection: Connection, told: Mapping[str, An
     access = ConnectionConfig(
         connection.base_url, connection.settings, {}, connection.name
     )  # no request, so no credentials
-    for issue_status in tracker.standings_told(access, told):
+    for issue_status in tracker.standings_told(access, payload):
         if issue_status.closed:
             for item, notice in _iter_open_tasks(connection):
                 if tracker.issue_at(access, notice.external_url) == issue_status.name:
@@ -73,7 +73,7 @@ def _close_task(item: Item, notice: Notice, issue_status: IssueStatus) -> bool:
     return checklists.close_from_tracker(
         item,
         result=DONE if issue_status.done else NOT_APPLICABLE,
-        at=issue_status.closed_at,
+        closed_at=issue_status.closed_at,
         source=notice.required_connection.name,
         status=issue_status.status,
         url=notice.external_url,

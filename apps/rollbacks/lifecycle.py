@@ -87,42 +87,46 @@ def is_stale(rollback: Rollback) -> bool:
     return rollback.is_stale_in(Environment.objects.get(pk=rollback.environment_id))
 
 
-def start(question: Question, by: Any) -> None:
+def start(approval_request: Question, by: Any) -> None:
     """Queue the run whose approval request was just granted. The database revalidates the votes."""
-    rollback = lock(Rollback.objects.get(question=question))
+    rollback = lock(Rollback.objects.get(question=approval_request))
     if is_stale(rollback):
         raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
-    if not question.break_glass_id:
+    if not approval_request.break_glass_id:
         require_current_policy(rollback)
     rollback.approved_at = database_now()
     rollback.wake_at = rollback.approved_at
     rollback.save(update_fields=["approved_at", "wake_at"])
-    with translate_vote_errors(question):
+    with translate_vote_errors(approval_request):
         transition_run(rollback, RollbackState.QUEUED)
-    break_glass = question.break_glass_id is not None
-    event_kind = events.AUTHORISED if break_glass or self_approval.needs_no_approvers(question) else events.APPROVED
-    rule = "break-glass" if break_glass else f"“{question.rule.get('name', 'the rule')}”"
-    record_event(event_kind, rollback, by=by, incident=rollback.incident_id, title=question.title, rule=rule)
+    break_glass = approval_request.break_glass_id is not None
+    event_kind = (
+        events.AUTHORISED if break_glass or self_approval.needs_no_approvers(approval_request) else events.APPROVED
+    )
+    rule = "break-glass" if break_glass else f"“{approval_request.rule.get('name', 'the rule')}”"
+    record_event(event_kind, rollback, by=by, incident=rollback.incident_id, title=approval_request.title, rule=rule)
     begin_or_enqueue(rollback, by)
 
 
-def reject(question: Question, by: Any) -> None:
+def reject(approval_request: Question, by: Any) -> None:
     """Close the rollback whose approval request was rejected."""
-    rollback = lock(Rollback.objects.get(question=question))
-    note = question.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
+    rollback = lock(Rollback.objects.get(question=approval_request))
+    note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
     transition_run(rollback, RollbackState.REJECTED, reason=note)
-    record_event(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=question.title)
+    record_event(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=approval_request.title)
 
 
-def expire(question: Question) -> None:
+def expire(approval_request: Question) -> None:
     """Close the rollback whose approval request expired."""
-    rollback = lock(Rollback.objects.get(question=question))
+    rollback = lock(Rollback.objects.get(question=approval_request))
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         reason = (
-            "Nobody started it in time." if self_approval.needs_no_approvers(question) else "Nobody decided in time."
+            "Nobody started it in time."
+            if self_approval.needs_no_approvers(approval_request)
+            else "Nobody decided in time."
         )
         transition_run(rollback, RollbackState.EXPIRED, reason=reason)
-        record_event(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=question.title)
+        record_event(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=approval_request.title)
 
 
 @transaction.atomic
@@ -162,13 +166,15 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     return _clear_pause(rollback, by=by, reason=reason)
 
 
-def resume_after_approval(question: Question, by: Any) -> None:
+def resume_after_approval(approval_request: Question, by: Any) -> None:
     """Resume on the requester's behalf once the extra approval for a long pause is granted."""
-    step = Step.objects.select_related("rollback").get(pk=question.subject_id, organisation_id=question.organisation_id)
+    step = Step.objects.select_related("rollback").get(
+        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
+    )
     rollback = lock(step.rollback)
     _require_allowed(permissions.can_resume(rollback), rollback)
     rollback.paused_at = None
-    _clear_pause(rollback, by=question.requester, reason=question.rule_reason)
+    _clear_pause(rollback, by=approval_request.requester, reason=approval_request.rule_reason)
 
 
 def _clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:

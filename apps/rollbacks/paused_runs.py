@@ -103,10 +103,10 @@ def get_open_resume_requests(rollback: Rollback) -> QuerySet[Question]:
     return step_requests.get_open_requests(rollback.steps.values_list("pk", flat=True)).filter(kind=RESUME_KIND)
 
 
-def get_approval_facts(question: Question) -> list[Fact]:
+def get_approval_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to the approver."""
     return [
-        Fact("Why", question.rule_reason),
+        Fact("Why", approval_request.rule_reason),
         Fact("What follows", "The run continues with this step. The portal checks it again first."),
         Fact("Why you are asked", "It was paused for longer than its approval lasts."),
     ]

@@ -144,8 +144,8 @@ def propose(
     an approval. `review_first` makes any other run wait too, so that the proposer can read the plan first. `causes`
     identifies the people who contributed to a proposal triggered by a signal.
     """
-    incident, by = proposal_input.incident, proposal_input.requester
-    require_current_decision(draft.policy_decision, by.organisation)
+    incident, requester = proposal_input.incident, proposal_input.requester
+    require_current_decision(draft.policy_decision, requester.organisation)
     stored_plan = _store_plan(proposal_input, draft)
     title = _build_title(proposal_input, draft)
     approval_request = _request_approval(
@@ -159,8 +159,8 @@ def propose(
     now, auto_start = database_now(), approval_request.state == "granted"
     rollback = Rollback(
         id=proposal_input.rollback_id,
-        organisation_id=by.organisation_id,
-        number=_allocate_number(by.organisation_id),
+        organisation_id=requester.organisation_id,
+        number=_allocate_number(requester.organisation_id),
         kind=str(proposal_input.definition.kind),
         incident=incident,
         service_id=proposal_input.environment.service_id,
@@ -169,7 +169,7 @@ def propose(
         target=proposal_input.target,
         previous=proposal_input.previous,
         inputs=dict(proposal_input.inputs),
-        requester=by,
+        requester=requester,
         plan=stored_plan,
         plan_hash=stored_plan.hash,
         question=approval_request,
@@ -181,13 +181,18 @@ def propose(
     rollback.save(force_insert=True)
     _create_steps(rollback, draft)
     checklists.open_checklists(rollback, "before")
-    actor = SYSTEM if proposal_input.automatic else by
+    actor = SYSTEM if proposal_input.automatic else requester
     record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
     if auto_start:
         record_event(
-            events.AUTHORISED, rollback, by=by, incident=incident, title=title, rule=f"“{draft.policy_decision.name}”"
+            events.AUTHORISED,
+            rollback,
+            by=requester,
+            incident=incident,
+            title=title,
+            rule=f"“{draft.policy_decision.name}”",
         )
-        begin_or_enqueue(rollback, by)
+        begin_or_enqueue(rollback, requester)
     return rollback
 
 
@@ -217,11 +222,11 @@ def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) 
     if proposal_input.rollback_id != rollback.pk:
         return _cancel_and_repropose(rollback, proposal_input, draft)
     rollback = lock_with_approval_request(rollback)
-    by = proposal_input.requester
-    require_current_decision(draft.policy_decision, by.organisation)
-    _require_can_replan(rollback, by)
+    requester = proposal_input.requester
+    require_current_decision(draft.policy_decision, requester.organisation)
+    _require_can_replan(rollback, requester)
     title = _build_title(proposal_input, draft)
-    lifecycle.void(rollback.question, by=by, reason="planned again")
+    lifecycle.void(rollback.question, by=requester, reason="planned again")
     stored_plan = _store_plan(proposal_input, draft)
     rollback.question = _request_approval(proposal_input, draft, stored_plan, title, wait_for_start=True)
     rollback.plan, rollback.plan_hash = stored_plan, stored_plan.hash
@@ -232,7 +237,7 @@ def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) 
     record_event(
         events.REPLANNED,
         rollback,
-        by=by,
+        by=requester,
         incident=rollback.incident_id,
         title=title,
         plan_hash=stored_plan.hash,

@@ -28,7 +28,7 @@ def audit_log_page(request: entries.OrganisationRequest) -> HttpResponse:
     )
     verdict = daily_check.load_latest_report()
     context: dict[str, Any] = {
-        "verification": verdict.of(request.organisation) if verdict and verdict.records else None,
+        "verification": verdict.for_organisation(request.organisation) if verdict and verdict.records else None,
         "rows": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
         "pages": {"next_url": older_url, "previous_url": _build_query_string(request, "") if before else ""},
         "filters": filters,

@@ -139,8 +139,9 @@ def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[
     return {**rollback, "title": format_title(rollback)}, f"/rollbacks/{rollback['id']}/approvals"
 
 
-def _format_request(question: dict[str, Any]) -> str:
-    return f"{question['title']}, asked at {format_time(question['asked_at'])} by {question['requester']}"
+def _format_request(approval_request: dict[str, Any]) -> str:
+    requested_at = format_time(approval_request["asked_at"])
+    return f"{approval_request['title']}, asked at {requested_at} by {approval_request['requester']}"
 
 
 def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:

@@ -60,9 +60,9 @@ def is_interactive() -> bool:
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def prompt(question: str) -> str:
+def prompt(prompt_text: str) -> str:
     """Ask a question and return the reply; empty at the end of input."""
-    print(f"{sanitise(question)} ", end="", file=sys.stderr, flush=True)
+    print(f"{sanitise(prompt_text)} ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip()
 
 

@@ -73,7 +73,8 @@ class ApiClient:
     def read(self, access: ConnectionConfig, path: str, query: Query | None = None, **request_kwargs: Any) -> Response:
         """Send a read-only request. Makes up to three attempts on 5xx, connection errors and 429 with a short wait.
 
-        Extra keyword arguments go to `request`. Returns the last response, whatever its status. Raises `ProviderError`.
+        Extra keyword arguments go to `build_request`. Returns the last response, whatever its status.
+        Raises `ProviderError`.
         """
         request = self.build_request(access, request_kwargs.pop("method", "GET"), path, query, **request_kwargs)
         deadline = time.monotonic() + READ_TIMEOUT_SECONDS

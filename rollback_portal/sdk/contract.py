@@ -115,12 +115,12 @@ class AttemptContext:
     - `reason` is a human-readable sentence, and `deadline_seconds` bounds the call.
     - `permit` is called just before each mutating request, once the connection is established. If it returns False (a
       freeze, a lost lease), the request is not sent.
-    - `course` tracks the progress of an action that has `call_seconds`.
+    - `progress` tracks the progress of an action that has `call_seconds`.
 
     Three fields tie a safety copy to its step and run. `run` is a short token unique to the run: copies carry it in
-    their name, and actions that overwrite data require it. `run_began` serves for copies without a name. For an action
-    with `keeps_copy`, `before` holds the readings observed before the step's first attempt (None until then); anything
-    listed there was not created by the step.
+    their name, and actions that overwrite data require it. `run_started_at` serves for copies without a name. For an
+    action with `keeps_copy`, `baseline_readings` holds the readings observed before the step's first attempt (None
+    until then); anything listed there was not created by the step.
     """
 
     idempotency_key: str

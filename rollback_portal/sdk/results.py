@@ -21,8 +21,8 @@ class ObservedState(StrEnum):
 class Observation:
     """The provider's current state. `identity` holds only the facts whose change counts as drift.
 
-    `readings` is for display. `under_way` means that the provider is still applying the desired change. That is neither
-    the baseline nor drift, so poll again before deciding.
+    `readings` is for display. `in_progress` means that the provider is still applying the desired change. That is
+    neither the baseline nor drift, so poll again before deciding.
     """
 
     seen: ObservedState

@@ -34,7 +34,7 @@ WEBHOOK_SECRET = Field(
 class WebhookScheme:
     """Webhooks signed with an HMAC of the body, in lowercase hex.
 
-    `id_path` and `event_path` are key paths into the payload. A delivery without an ID is identified by its bytes.
+    `identity` and `event` are key paths into the payload. A delivery without an ID is identified by its bytes.
     `event_header` names an unsigned header that is used only as a label. `secret` names the signing credential.
     """
 

@@ -86,7 +86,7 @@ def get_status_page_labels() -> ModuleType:
 
 
 @register.simple_tag
-def now_words() -> str:
+def current_time() -> str:
     """Return the current time for the top bar, such as `14:11:24 AEST`."""
     now = timezone.now()
     return f"{timezone.localtime(now):%H:%M:%S} {times.get_zone_name(now)}"

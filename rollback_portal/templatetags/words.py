@@ -78,8 +78,8 @@ def short_hash(value: object) -> str:
 
 def initials(name: object) -> str:
     """Return `PN` for Priya Nair, or one letter for a single word."""
-    words = str(name or "").split()
-    return "".join(word[0] for word in (words[:1] + words[1:][-1:])).upper() or "?"
+    name_parts = str(name or "").split()
+    return "".join(word[0] for word in (name_parts[:1] + name_parts[1:][-1:])).upper() or "?"
 
 
 def visible(text: object) -> str:

@@ -17,7 +17,8 @@ def assert_consistent(world: World, rollback: dict[str, Any]) -> list[dict[str, 
     timeline = world.people.commander.get_timeline(world.incident)
     _assert_timeline_ordered(timeline)
     writes = sorted(
-        (entry for provider in world.providers.values() for entry in provider.writes), key=lambda entry: entry.at
+        (entry for provider in world.providers.values() for entry in provider.writes),
+        key=lambda entry: entry.received_at,
     )
     sent_attempts = [attempt for step in rollback["steps"] for attempt in step["attempts"] if attempt["sent_at"]]
     assert bool(writes) == bool(sent_attempts), (writes, sent_attempts)
@@ -33,7 +34,7 @@ def _attempt_covers(attempt: dict[str, Any], entry: JournalEntry) -> bool:
     sent_at, finished_at = to_unix_seconds(attempt["sent_at"]), attempt["finished_at"]
     return (
         sent_at - TOLERANCE_SECONDS
-        <= entry.at
+        <= entry.received_at
         <= (to_unix_seconds(finished_at) + TOLERANCE_SECONDS if finished_at else float("inf"))
     )
 
@@ -56,7 +57,7 @@ def _assert_timings(rollback: dict[str, Any], writes: list[JournalEntry]) -> Non
     assert timestamps == sorted(timestamps), timings
     if writes:
         assert timings["first_call_at"], timings
-        assert abs(to_unix_seconds(timings["first_call_at"]) - writes[0].at) < 2.0, (timings, str(writes[0]))
+        assert abs(to_unix_seconds(timings["first_call_at"]) - writes[0].received_at) < 2.0, (timings, str(writes[0]))
 
 
 def _assert_timeline_ordered(timeline: list[dict[str, Any]]) -> None:

@@ -71,7 +71,7 @@ def test_each_approved_change_is_applied_exactly_once(completed_rollbacks: Any, 
 
 def test_steps_run_in_plan_order(completed_rollbacks: Any) -> None:
     world, final_rollback = completed_rollbacks["full and slow"].result()
-    last_write_at = {role: world.providers[role].writes[-1].at for role in EXPECTED_EFFECTS}
+    last_write_at = {role: world.providers[role].writes[-1].received_at for role in EXPECTED_EFFECTS}
     assert sorted(last_write_at, key=lambda role: last_write_at[role]) == ["flags", "hosting", "cache", "chat"]
     converged_at = world.vercel.job.done_at if world.vercel.job else 0
     assert last_write_at["cache"] >= converged_at, "The cache was cleared before the old version served."

@@ -104,7 +104,7 @@ def test_fault_neither_duplicates_nor_hides_a_change(
 
 def test_retry_after_header_is_honoured(case_results: dict[str, Future[CaseResult]]) -> None:
     writes = case_results["flags-429"].result(300).world.flags.writes
-    assert writes[1].at - writes[0].at >= 2.0, [str(entry) for entry in writes]
+    assert writes[1].received_at - writes[0].received_at >= 2.0, [str(entry) for entry in writes]
 
 
 def test_unreachable_provider_is_retried(make_world: Callable[[WorldOptions], World]) -> None:

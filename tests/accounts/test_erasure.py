@@ -18,9 +18,9 @@ from tests.accounts.factories import PersonFactory
 from tests.timeline.forging import get_noted_kind
 
 
-def record_note(by: Person, what: str) -> Event:
+def record_note(by: Person, text: str) -> Event:
     """Record a free-text audit event."""
-    return record_event(get_noted_kind(), by.organisation, by=by, what=what)
+    return record_event(get_noted_kind(), by.organisation, by=by, what=text)
 
 
 def test_admin_erases_person_after_confirming_email(ada: Person, sam: Person) -> None:
@@ -54,7 +54,7 @@ def test_api_erasure_is_irreversible(ada: Person, sam: Person) -> None:
 def test_command_requires_confirmation_and_protects_last_admin(
     ada: Person, sam: Person, monkeypatch: pytest.MonkeyPatch, capsys: Any
 ) -> None:
-    monkeypatch.setattr("builtins.input", lambda question: "no")
+    monkeypatch.setattr("builtins.input", lambda prompt_text: "no")
     with pytest.raises(CommandError, match="Nothing was changed"):
         call_command("person", "erase", sam.email, "--organisation=harbour")
     with pytest.raises(CommandError, match="last administrator"):

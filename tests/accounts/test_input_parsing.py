@@ -151,12 +151,12 @@ def test_timestamp_round_trip(timestamp: datetime, date_format: str, time_format
 @settings(max_examples=100, deadline=None, database=None)
 @given(st.integers(1, 100_000))
 def test_duration_round_trip(minutes: int) -> None:
-    hours, rest = divmod(minutes, 60)
+    hours, remaining_minutes = divmod(minutes, 60)
     for raw_text in (
         f"{minutes}",
         f"{minutes} min",
-        f"{hours}h{rest:02}",
-        f"{hours} hours, {rest} minutes",
+        f"{hours}h{remaining_minutes:02}",
+        f"{hours} hours, {remaining_minutes} minutes",
         f"PT{minutes}M",
     ):
         assert parse_duration("minutes", raw_text) == minutes

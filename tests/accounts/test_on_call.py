@@ -37,13 +37,13 @@ def test_handover_stays_at_local_time_across_dst(timestamp: datetime, number: in
 
 @given(
     zone=st.sampled_from(["Europe/Berlin", "America/Chicago", "Australia/Lord_Howe", "America/Havana", "UTC"]),
-    at=st.times(),
+    start_time=st.times(),
     days=st.integers(1, 28),
     hours=st.floats(0, 24 * 800),
 )
 @example("Europe/Berlin", time(2, 30), 1, 24 * 299 + 1.1)  # 02:06 for the second time, after a hand-over at 02:30
-def test_shift_contains_timestamp_across_dst(zone: str, at: time, days: int, hours: float) -> None:
-    rhythm = ShiftPattern(date(2026, 1, 1), at.replace(second=0, microsecond=0), days, ZoneInfo(zone))
+def test_shift_contains_timestamp_across_dst(zone: str, start_time: time, days: int, hours: float) -> None:
+    rhythm = ShiftPattern(date(2026, 1, 1), start_time.replace(second=0, microsecond=0), days, ZoneInfo(zone))
     timestamp = datetime(2025, 12, 30, tzinfo=UTC) + timedelta(hours=hours)
     shift = get_shift_at(rhythm, timestamp)
     assert shift.starts_at.timestamp() <= timestamp.timestamp() < shift.ends_at.timestamp()

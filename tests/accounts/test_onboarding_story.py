@@ -131,4 +131,4 @@ def wait_for_reset_link(url: str, to: str) -> str:
         links = re.findall(rf"{url}/accounts/password/reset/key/\S+", texts[-1]) if texts else []
         return links[-1] if links else ""
 
-    return str(eventually(find_latest_link, what=f"mail to {to}"))
+    return str(eventually(find_latest_link, description=f"mail to {to}"))

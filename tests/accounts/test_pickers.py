@@ -76,9 +76,11 @@ def test_python_and_postgres_normalise_names_identically(db: None) -> None:
 def test_scope_name_resolves_in_any_spelling(ada: Person, shops: list[Any]) -> None:
     for query in ("Shop 7 production", "shop-7 / production", " SHOP 7/Production ", "shop7production", shops[7].pk):
         assert build_form(ada, where=[query]).fields["where"].clean([str(query)]) == shops[7]
-    places = get_picker("places", ada)
-    whole = (places.resolve_instance(query) for query in ("shop 7", "all of Shop 7", f"service:{shops[7].service_id}"))
-    assert set(whole) == {shops[7].service}
+    scope_picker = get_picker("places", ada)
+    service_scopes = (
+        scope_picker.resolve_instance(query) for query in ("shop 7", "all of Shop 7", f"service:{shops[7].service_id}")
+    )
+    assert set(service_scopes) == {shops[7].service}
 
 
 def test_a_person_is_found_without_accents_and_by_address(ada: Person, team: Organisation) -> None:

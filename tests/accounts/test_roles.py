@@ -108,11 +108,11 @@ def test_scope_in_another_organisation_is_rejected(
         changes.change_role(get_role(team, "founder"), name="Mine", duties="", rights=[], by=mallory)
 
 
-@pytest.mark.parametrize("who", ["rae", "sam"])
+@pytest.mark.parametrize("actor_fixture", ["rae", "sam"])
 def test_only_administrators_change_roles(
-    request: Any, who: str, team: Organisation, production: Any, ada: Person
+    request: Any, actor_fixture: str, team: Organisation, production: Any, ada: Person
 ) -> None:
-    person, role = request.getfixturevalue(who), get_role(team, "founder")
+    person, role = request.getfixturevalue(actor_fixture), get_role(team, "founder")
     for action in (
         lambda: changes.create_role(team, name="Mine", by=person),
         lambda: changes.change_role(role, name="Mine", duties="", rights=[], by=person),

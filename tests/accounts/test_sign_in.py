@@ -136,9 +136,9 @@ def test_password_reset_by_email_ends_old_sessions(ada: Person, settings: Any) -
 
 
 def test_reset_for_unknown_email_sends_nothing_and_looks_the_same(ada: Person) -> None:
-    known = Client().post("/accounts/password/reset/", {"email": ada.email}, follow=True)
+    known_response = Client().post("/accounts/password/reset/", {"email": ada.email}, follow=True)
     unknown = Client().post("/accounts/password/reset/", {"email": "nobody@harbour.example"}, follow=True)
-    assert known.redirect_chain == unknown.redirect_chain
+    assert known_response.redirect_chain == unknown.redirect_chain
     assert len(wait_for_emails()) == 1
 
 

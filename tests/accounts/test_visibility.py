@@ -280,9 +280,9 @@ def get_object_kind(path: str) -> str:
     return kinds[-1]
 
 
-def fill_path(path: str, first: str, *rest: str) -> str:
+def fill_path(path: str, first: str, *other_ids: str) -> str:
     """Substitute the path parameters, padding with "1"."""
-    values = iter((first, *rest))
+    values = iter((first, *other_ids))
     return PARAMETER.sub(lambda _: next(values, "1"), path)
 
 
@@ -446,14 +446,14 @@ def test_service_token_sees_whole_organisation(scenario: Scenario, hidden_ids: d
 
 
 def fetch_all_pages(
-    browser: Client, client: Client, known: dict[str, str], stage: Scenario
+    browser: Client, client: Client, path_ids: dict[str, str], stage: Scenario
 ) -> Iterator[tuple[str, str]]:
     """Yield (path, body) for each parameterised page and GET operation with a known ID or no service scope."""
     connection = stage.environment.connections.first()
     assert connection is not None
     for name, path in [*((method, path) for method, path in OPERATIONS if method == "get"), *PAGES]:
         kind = get_object_kind(path) if PARAMETER.search(path) else ""
-        value = known.get(kind, "" if kind else str(connection.connection_id))
+        value = path_ids.get(kind, "" if kind else str(connection.connection_id))
         if "stream" not in path and value:
             response = (client if path.startswith("/api/") else browser).get(fill_path(path, value, "production"))
             yield f"{name} {path}", "" if response.streaming else response.content.decode(errors="replace")

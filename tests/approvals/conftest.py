@@ -31,7 +31,7 @@ class Team:
     cleo: Person
     ada: Person
 
-    def ask(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> Question:
+    def request_approval(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> Question:
         """Create an approval request as Rae."""
         defaults = {
             "organisation": self.organisation,

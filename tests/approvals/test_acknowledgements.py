@@ -21,7 +21,7 @@ from tests.html import compact_html
 
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
-    (acknowledgement,) = team.ask({}, told_after=["founder"]).debts.all()
+    (acknowledgement,) = team.request_approval({}, told_after=["founder"]).debts.all()
     changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"because": "x"}]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
@@ -41,7 +41,11 @@ def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
 
 def create_acknowledgements(team: Any, **overrides: Any) -> list[Debt]:
     """Create an auto-granted request that the founder and client success lead must acknowledge."""
-    return list(team.ask({}, told_after=["founder", "client-success-lead"], **overrides).debts.order_by("person__name"))
+    return list(
+        team.request_approval({}, told_after=["founder", "client-success-lead"], **overrides).debts.order_by(
+            "person__name"
+        )
+    )
 
 
 def test_acknowledging_is_owner_only_and_idempotent(team: Any) -> None:

@@ -101,23 +101,30 @@ def test_database_requires_independent_review_before_reuse(enabled_team: Any) ->
     insert_break_glass(enabled_team)
 
 
-def start_with_break_glass(team: Any, question: Question, **overrides: Any) -> BreakGlass:
+def start_with_break_glass(team: Any, approval_request: Question, **overrides: Any) -> BreakGlass:
     """Start without approval as Rae, the requester."""
-    fields = {"by": team.rae, "content_hash": question.content_hash, "reason": "All are on a plane", **overrides}
-    return bypass.start_without_approval(question, **fields)
+    fields = {
+        "by": team.rae,
+        "content_hash": approval_request.content_hash,
+        "reason": "All are on a plane",
+        **overrides,
+    }
+    return bypass.start_without_approval(approval_request, **fields)
 
 
 @pytest.fixture
 def kind(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """Register an approval request kind that supports break-glass."""
     monkeypatch.setitem(
-        DECISION_HANDLERS, "test.question", DecisionHandlers(granted=lambda question, by: None, allows_break_glass=True)
+        DECISION_HANDLERS,
+        "test.question",
+        DecisionHandlers(granted=lambda approval_request, by: None, allows_break_glass=True),
     )
     return "test.question"
 
 
 def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.ask()
+    approval_request = enabled_team.request_approval()
     questions.vote(
         approval_request, by=enabled_team.cleo, decision="approve", content_hash=approval_request.content_hash
     )
@@ -139,21 +146,21 @@ def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) 
 
 
 def test_break_glass_is_limited_to_requester_environment_and_duration(enabled_team: Any, kind: str) -> None:
-    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
-    assert start_with_break_glass(enabled_team, enabled_team.ask(), reason="") == break_glass
+    break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
+    assert start_with_break_glass(enabled_team, enabled_team.request_approval(), reason="") == break_glass
     other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
     with pytest.raises(ForbiddenError) as exc_info:
-        start_with_break_glass(enabled_team, enabled_team.ask(environment=other))
+        start_with_break_glass(enabled_team, enabled_team.request_approval(environment=other))
     assert "nobody has reviewed that yet" in exc_info.value.message
     with pytest.raises(ForbiddenError):
-        start_with_break_glass(enabled_team, enabled_team.ask(), by=enabled_team.ava)
+        start_with_break_glass(enabled_team, enabled_team.request_approval(), by=enabled_team.ava)
     update_break_glass(enabled_team, break_glass, ends_at=database_now())
     with pytest.raises(ForbiddenError):
-        start_with_break_glass(enabled_team, enabled_team.ask(), reason="again")
+        start_with_break_glass(enabled_team, enabled_team.request_approval(), reason="again")
 
 
 def test_break_glass_requires_reason_current_hash_and_accepted_losses(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.ask(losses=["Ten links"], confirm="portal")
+    approval_request = enabled_team.request_approval(losses=["Ten links"], confirm="portal")
     valid_fields = {"accepts": ["Ten links"], "confirm": "portal"}
     for invalid_fields, error in (
         ({"reason": " "}, InvalidInputError),
@@ -168,7 +175,7 @@ def test_break_glass_requires_reason_current_hash_and_accepted_losses(enabled_te
 
 
 def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     with pytest.raises(ForbiddenError) as exc_info:
         start_with_break_glass(team, approval_request)
     assert exc_info.value.message == "Break-glass is switched off here. An administrator can allow it."
@@ -178,12 +185,12 @@ def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
 
 def test_unsupported_request_kind_is_forbidden(enabled_team: Any) -> None:
     with pytest.raises(ForbiddenError) as exc_info:
-        start_with_break_glass(enabled_team, enabled_team.ask())
+        start_with_break_glass(enabled_team, enabled_team.request_approval())
     assert "Only a rollback can be started without approval" in exc_info.value.message
 
 
 def test_decided_request_cannot_use_break_glass(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.ask({"all_of": ["founder"]})
+    approval_request = enabled_team.request_approval({"all_of": ["founder"]})
     questions.vote(approval_request, by=enabled_team.ava, decision="reject", content_hash=approval_request.content_hash)
     with pytest.raises(ApplicationError) as exc_info:
         start_with_break_glass(enabled_team, approval_request)
@@ -191,7 +198,7 @@ def test_decided_request_cannot_use_break_glass(enabled_team: Any, kind: str) ->
 
 
 def test_break_glass_requires_propose_permission(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.ask(requester=enabled_team.ava)
+    approval_request = enabled_team.request_approval(requester=enabled_team.ava)
     with pytest.raises(ForbiddenError) as exc_info:
         start_with_break_glass(enabled_team, approval_request, by=enabled_team.ava)
     assert "permission to propose a rollback" in exc_info.value.message
@@ -199,7 +206,7 @@ def test_break_glass_requires_propose_permission(enabled_team: Any, kind: str) -
 
 def test_disabling_requires_admin_and_ends_open_sessions(enabled_team: Any, kind: str) -> None:
     admin = PersonFactory(organisation=enabled_team.organisation, name="Adi", roles=["admin"])
-    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     with pytest.raises(ForbiddenError):
         lifecycle.set_enabled(enabled_team.organisation, by=enabled_team.rae, allowed=False)
     lifecycle.set_enabled(enabled_team.organisation, by=admin, allowed=False)
@@ -211,7 +218,7 @@ def test_disabling_requires_admin_and_ends_open_sessions(enabled_team: Any, kind
 
 
 def test_review_by_another_person_allows_reuse(enabled_team: Any, kind: str) -> None:
-    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     with pytest.raises(ForbiddenError):
         lifecycle.review(break_glass, by=enabled_team.rae, text="Fine")
     with pytest.raises(InvalidInputError):
@@ -220,26 +227,26 @@ def test_review_by_another_person_allows_reuse(enabled_team: Any, kind: str) -> 
     assert (reviewed.reviewed_by, reviewed.ends_at) == (enabled_team.ava, reviewed.reviewed_at)
     with pytest.raises(ApplicationError):
         lifecycle.review(break_glass, by=enabled_team.cleo, text="Again")
-    assert start_with_break_glass(enabled_team, enabled_team.ask()) != break_glass
+    assert start_with_break_glass(enabled_team, enabled_team.request_approval()) != break_glass
 
 
 def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team: Any) -> None:
     """A session of another person or environment, or an expired one, does not count."""
     break_glass = insert_break_glass(enabled_team)
     other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
-    valid_request = enabled_team.ask()
+    valid_request = enabled_team.request_approval()
     requests_by_case = {
         "": valid_request,
-        "not its environment": enabled_team.ask(environment=other),
-        "no environment": enabled_team.ask(environment=None),
-        "not its person": enabled_team.ask(requester=enabled_team.ada),
+        "not its environment": enabled_team.request_approval(environment=other),
+        "no environment": enabled_team.request_approval(environment=None),
+        "not its person": enabled_team.request_approval(requester=enabled_team.ada),
     }
     for approval_request in requests_by_case.values():
         Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
     assert {name: try_consume_votes(approval_request) for name, approval_request in requests_by_case.items()} == {
         name: "RG018" if name else "" for name in requests_by_case
     }
-    assert try_consume_votes(enabled_team.ask()) == "RG018"
+    assert try_consume_votes(enabled_team.request_approval()) == "RG018"
     Person.objects.filter(pk=enabled_team.rae.pk).update(active=False)
     assert try_consume_votes(valid_request) == "RG018"
     Person.objects.filter(pk=enabled_team.rae.pk).update(active=True)
@@ -248,12 +255,12 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
 
 
 def test_break_glass_link_cannot_be_cleared_or_set_after_decision(enabled_team: Any) -> None:
-    break_glass, approval_request = insert_break_glass(enabled_team), enabled_team.ask()
+    break_glass, approval_request = insert_break_glass(enabled_team), enabled_team.request_approval()
     Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Question.objects.filter(pk=approval_request.pk).update(break_glass=None)
     assert get_sqlstate(exc_info) == "RG011"
-    decided = enabled_team.ask({})
+    decided = enabled_team.request_approval({})
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Question.objects.filter(pk=decided.pk).update(break_glass=break_glass)
     assert get_sqlstate(exc_info) == "RG011"
@@ -287,7 +294,7 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
 
 
 def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.ask(url="/approvals/")
+    approval_request = enabled_team.request_approval(url="/approvals/")
     browser = sign_in(enabled_team.rae)
     expire_recent_sign_in(browser)
     form = {"content_hash": approval_request.content_hash, "reason": "All are on a plane"}
@@ -302,7 +309,7 @@ def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: 
 
 
 def test_api_token_cannot_use_break_glass(enabled_team: Any) -> None:
-    approval_request = enabled_team.ask()
+    approval_request = enabled_team.request_approval()
     client = make_api_client(enabled_team.rae, "read", "write", "approve", "admin")
     response = client.post(f"/api/v1/approvals/{approval_request.pk}/break-glass")
     assert (response.status_code, response.json()["code"]) == (403, "forbidden")
@@ -310,7 +317,7 @@ def test_api_token_cannot_use_break_glass(enabled_team: Any) -> None:
 
 
 def test_api_lists_reviews_and_disables_break_glass(enabled_team: Any, kind: str) -> None:
-    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     client = make_api_client(enabled_team.ava, "write")
     (item,) = client.get("/api/v1/break-glass").json()["items"]
     assert (item["id"], item["reviewed_at"], len(item["started"])) == (str(break_glass.pk), None, 1)
@@ -329,7 +336,7 @@ def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) 
     win_counts = {"alone": 0, "voted": 0}
     with race_pool(2) as pair:
         for number in range(9):
-            approval_request = enabled_team.ask({"all_of": ["founder"]})
+            approval_request = enabled_team.request_approval({"all_of": ["founder"]})
             vote = partial(
                 questions.vote,
                 approval_request,

@@ -61,7 +61,7 @@ def try_consume_votes(approval_request: Question) -> str:
 @pytest.fixture
 def fully_voted_request(team: Any) -> Question:
     """An open approval request with both approving votes."""
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     for person, slot in zip((team.ava, team.cleo), approval_request.seats.all(), strict=True):
         insert_vote(approval_request, person, slot)
     return approval_request
@@ -89,13 +89,13 @@ def test_vote_stops_counting_when_voter_loses_eligibility(
     revoke(team)
     assert try_consume_votes(fully_voted_request) == "RG018"
     team.ava.refresh_from_db()
-    new_request = team.ask()
+    new_request = team.request_approval()
     assert not permissions.may_vote(Person.objects.get(pk=team.ava.pk), new_request, now=database_now())
 
 
 @pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
 def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     revoke(team)
     process_deadlines()
@@ -116,7 +116,7 @@ def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) ->
 
 
 def test_last_vote_does_not_grant_after_earlier_voter_is_deactivated(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     Person.objects.filter(pk=team.ava.pk).update(active=False)
     lifecycle.vote(approval_request, by=team.cleo, decision="approve", content_hash=approval_request.content_hash)
@@ -125,31 +125,31 @@ def test_last_vote_does_not_grant_after_earlier_voter_is_deactivated(team: Any) 
 
 
 def test_deactivation_frees_slot_immediately(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     deactivate_person(team.ava, by=SYSTEM)
     assert "Founder" in permissions.format_needed_roles(approval_request)
 
 
 def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
-    approval_request = team.ask({"all_of": ["stakeholder"]})
+    approval_request = team.request_approval({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
     insert_vote(approval_request, sam, approval_request.seats.get())
     assert try_consume_votes(approval_request) == "RG018"
-    permission = permissions.may_vote(sam, team.ask({"all_of": ["stakeholder"]}), now=database_now())
+    permission = permissions.may_vote(sam, team.request_approval({"all_of": ["stakeholder"]}), now=database_now())
     assert permission.reason == "Stakeholder may not approve or reject here."
 
 
 @pytest.mark.parametrize("permission", ["approve_restores", "approve_destruction"])
 def test_vote_requires_permission_named_by_request(team: Any, permission: str) -> None:
     tess = PersonFactory(organisation=team.organisation, name="Tess", roles=["technical-lead"])
-    approval_request = team.ask({"any_of": ["technical-lead", "cto"]}, right=permission)
+    approval_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
     slot = approval_request.seats.get()
     assert permissions.find_slot(tess, approval_request) is None
     insert_vote(approval_request, tess, slot)
     assert try_consume_votes(approval_request) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
-    other_request = team.ask({"any_of": ["technical-lead", "cto"]}, right=permission)
+    other_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
     insert_vote(other_request, cora, other_request.seats.get())
     assert try_consume_votes(other_request) == ""
 
@@ -171,19 +171,19 @@ def scoped_approver(team: Any) -> Person:
 def test_environment_permission_counts_only_in_that_environment(
     team: Any, scoped_approver: Person, rule: dict[str, Any]
 ) -> None:
-    scoped_request, unscoped_request = team.ask(rule), team.ask(rule, environment=None)
+    scoped_request, unscoped_request = team.request_approval(rule), team.request_approval(rule, environment=None)
     for approval_request in (scoped_request, unscoped_request):
         insert_vote(approval_request, scoped_approver, approval_request.seats.get())
     assert (try_consume_votes(scoped_request), try_consume_votes(unscoped_request)) == ("", "RG018")
-    assert permissions.find_slot(scoped_approver, team.ask(rule))
-    assert not permissions.find_slot(scoped_approver, team.ask(rule, environment=None))
+    assert permissions.find_slot(scoped_approver, team.request_approval(rule))
+    assert not permissions.find_slot(scoped_approver, team.request_approval(rule, environment=None))
     assert not permissions.find_slot(
-        scoped_approver, team.ask(rule, environment=None, service=team.environment.service)
+        scoped_approver, team.request_approval(rule, environment=None, service=team.environment.service)
     )
 
 
 def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     with transaction.atomic():
         Seat.objects.create(organisation=team.organisation, question=approval_request, position=3, roles=[])
     assert permissions.find_slot(team.ada, approval_request)
@@ -203,17 +203,17 @@ def add_substitute(person: Person, slug: str) -> Substitute:
 
 def test_substitute_vote_counts_only_after_due_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
-    not_due_request = team.ask({"all_of": ["founder"]}, due_minutes=5)
+    not_due_request = team.request_approval({"all_of": ["founder"]}, due_minutes=5)
     insert_vote(not_due_request, team.ada, not_due_request.seats.get())
     assert try_consume_votes(not_due_request) == "RG018"
-    overdue_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    overdue_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
     insert_vote(overdue_request, team.ada, overdue_request.seats.get())
     assert try_consume_votes(overdue_request) == ""
 
 
 def test_removed_substitute_vote_does_not_count(team: Any) -> None:
     substitute = add_substitute(team.ada, "founder")
-    approval_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    approval_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
     insert_vote(approval_request, team.ada, approval_request.seats.get())
     substitute.delete()
     assert try_consume_votes(approval_request) == "RG018"
@@ -221,18 +221,18 @@ def test_removed_substitute_vote_does_not_count(team: Any) -> None:
 
 def test_early_substitute_is_denied_with_start_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
-    approval_request = team.ask(due_minutes=5)
+    approval_request = team.request_approval(due_minutes=5)
     permission = permissions.may_vote(team.ada, approval_request, now=database_now())
     assert permission.reason.startswith("You may vote for Founder from ")
     assert permissions.may_vote(team.ada, approval_request, now=approval_request.due_at)
     assert not permissions.may_vote(team.ada, approval_request, now=approval_request.due_at - timedelta(milliseconds=1))
-    overdue_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    overdue_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
     vote = lifecycle.vote(overdue_request, by=team.ada, decision="approve", content_hash=overdue_request.content_hash)
     assert (vote.role, overdue_request.seats.get().pk) == ("founder", vote.seat_id)
 
 
 def test_vote_cannot_be_backdated(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     before = database_now()
     vote = insert_vote(approval_request, team.ava, approval_request.seats.first())
     vote.refresh_from_db()
@@ -257,7 +257,7 @@ def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: Q
 
 
 def test_person_cannot_vote_twice_or_on_own_request(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     first_slot, second_slot = approval_request.seats.all()
     insert_vote(approval_request, team.ava, first_slot)
     with pytest.raises(IntegrityError), transaction.atomic():
@@ -276,7 +276,7 @@ def test_user_and_email_are_unique_per_organisation(team: Any) -> None:
 
 
 def test_vote_without_audit_event_is_rejected(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Vote.objects.create(
             organisation_id=approval_request.organisation_id,

@@ -24,7 +24,7 @@ def add_substitute(person: Any, slug: str, position: int = 1) -> None:
 def test_substitutes_are_fixed_at_request_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
     add_substitute(team.rae, "founder", 2)
-    approval_request = team.ask(due_minutes=5)
+    approval_request = team.request_approval(due_minutes=5)
     founder_slot, success_slot = approval_request.seats.all()
     assert (founder_slot.substitutes, founder_slot.substitutes_from) == ([team.ada.pk], approval_request.due_at)
     assert (success_slot.substitutes, success_slot.substitutes_from) == ([], None)
@@ -37,7 +37,7 @@ def test_substitute_can_vote_immediately_if_requester_is_sole_holder(team: Any) 
     add_substitute(team.ada, "incident-commander")
     rule = {"all_of": ["incident-commander"]}
     lifecycle.vote(
-        approval_request := team.ask(rule, due_minutes=5),
+        approval_request := team.request_approval(rule, due_minutes=5),
         by=team.ada,
         decision="approve",
         content_hash=approval_request.content_hash,
@@ -46,13 +46,13 @@ def test_substitute_can_vote_immediately_if_requester_is_sole_holder(team: Any) 
     assert approval_request.state == "granted"
 
     PersonFactory(organisation=team.organisation, name="Ines", roles=["incident-commander"])
-    approval_request = team.ask(rule, due_minutes=5)
+    approval_request = team.request_approval(rule, due_minutes=5)
     assert approval_request.seats.get().substitutes_from == approval_request.due_at
 
 
 def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
     escalation_policy = [{"minutes": 10, "roles": ["cto"]}, {"minutes": 5, "roles": ["engineering-manager"]}]
-    approval_request = team.ask(ladder=escalation_policy, due_minutes=5)
+    approval_request = team.request_approval(ladder=escalation_policy, due_minutes=5)
     first_level, second_level = approval_request.rungs.all()
     assert (first_level.roles, second_level.roles) == (["engineering-manager"], ["cto"])
     assert first_level.at == approval_request.due_at
@@ -60,19 +60,21 @@ def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
 
 
 def test_auto_granted_request_requires_acknowledgement(team: Any) -> None:
-    approval_request = team.ask({}, told_after=["founder", "incident-commander"], told_within_minutes=30, ladder=[])
+    approval_request = team.request_approval(
+        {}, told_after=["founder", "incident-commander"], told_within_minutes=30, ladder=[]
+    )
     (acknowledgement,) = approval_request.debts.all()
     assert (approval_request.state, acknowledgement.person, acknowledgement.role) == ("granted", team.ava, "founder")
     assert acknowledgement.due_at - acknowledgement.owed_at >= timedelta(minutes=29)
 
 
 def test_request_needing_approval_creates_no_acknowledgements(team: Any) -> None:
-    approval_request = team.ask(told_after=["founder"])
+    approval_request = team.request_approval(told_after=["founder"])
     assert not approval_request.debts.exists()
 
 
 def test_request_stores_scope_and_required_permission(team: Any) -> None:
-    approval_request = team.ask(right="approve_restores")
+    approval_request = team.request_approval(right="approve_restores")
     assert (approval_request.environment, approval_request.service_id) == (
         team.environment,
         team.environment.service_id,
@@ -82,7 +84,7 @@ def test_request_stores_scope_and_required_permission(team: Any) -> None:
 
 def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None:
     add_substitute(team.ada, "founder")
-    approval_request = team.ask(due_minutes=0.0001)
+    approval_request = team.request_approval(due_minutes=0.0001)
     expiry.process_deadlines()
     expiry.process_deadlines()
     (event,) = Event.objects.filter(kind=events.OVERDUE.name, subject_id=str(approval_request.pk))
@@ -96,7 +98,7 @@ def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None
 
 def test_escalation_level_is_reached_once(team: Any) -> None:
     escalation_policy = [{"minutes": 0.0001, "roles": ["founder"]}, {"minutes": 60, "roles": ["cto"]}]
-    approval_request = team.ask(ladder=escalation_policy)
+    approval_request = team.request_approval(ladder=escalation_policy)
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     first_level, second_level = approval_request.rungs.all()
     assert (first_level.reached_at is not None, second_level.reached_at) == (True, None)
@@ -106,7 +108,7 @@ def test_escalation_level_is_reached_once(team: Any) -> None:
 
 
 def test_escalation_stops_after_decision(team: Any) -> None:
-    approval_request = team.ask({"all_of": ["founder"]}, ladder=[{"minutes": 0.0001, "roles": ["cto"]}])
+    approval_request = team.request_approval({"all_of": ["founder"]}, ladder=[{"minutes": 0.0001, "roles": ["cto"]}])
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     assert expiry.process_deadlines() == 0
     assert approval_request.rungs.get().reached_at is None
@@ -118,7 +120,7 @@ def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:
         {"minutes": 0.0001, "roles": ["founder"]},
         {"minutes": 60, "roles": ["cto", "engineering-lead"]},
     ]
-    approval_request = team.ask(due_minutes=5, ladder=escalation_policy)
+    approval_request = team.request_approval(due_minutes=5, ladder=escalation_policy)
     expiry.process_deadlines()
     card = request_card.build_card(approval_request)
     founder_slot, success_slot = card["rows"]
@@ -134,7 +136,7 @@ def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:
 
 
 def test_card_lists_only_eligible_approvers(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == ["Ava", "Cleo"]
     GroupObjectPermission.objects.filter(group__role__slug="founder", permission__codename="approve").delete()
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == [
@@ -144,7 +146,7 @@ def test_card_lists_only_eligible_approvers(team: Any) -> None:
 
 
 def test_overdue_request_shows_time_left_to_vote(team: Any) -> None:
-    approval_request = team.ask(due_minutes=0.0001)
+    approval_request = team.request_approval(due_minutes=0.0001)
     browser = sign_in(team.ava)
     page = " ".join(browser.get(f"/approvals/{approval_request.pk}/").content.decode().split())
     assert "Overdue since" in page

@@ -39,7 +39,10 @@ def twin(team: Any, request: Any) -> Person:
 
 
 def test_requester_cannot_approve_with_duplicate_account(team: Any, twin: Person) -> None:
-    approval_request, reverse_request = team.ask(ONE_APPROVER_RULE), team.ask(ONE_APPROVER_RULE, requester=twin)
+    approval_request, reverse_request = (
+        team.request_approval(ONE_APPROVER_RULE),
+        team.request_approval(ONE_APPROVER_RULE, requester=twin),
+    )
     reason = may_vote(twin, approval_request, now=database_now()).reason
     assert f"Rae ({team.rae.email}) asked for this and may be you: the same " in reason
     assert "One more person must approve." in reason
@@ -56,7 +59,7 @@ def test_requester_cannot_approve_with_duplicate_account(team: Any, twin: Person
 
 
 def test_duplicate_counts_with_independent_approver_and_is_audited(team: Any, twin: Person) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     approve(approval_request, twin)
     approve(approval_request, team.cleo)
     approval_request.refresh_from_db()
@@ -67,7 +70,7 @@ def test_duplicate_counts_with_independent_approver_and_is_audited(team: Any, tw
 
 def test_two_accounts_of_one_voter_are_not_two_approvals(team: Any) -> None:
     namesake = PersonFactory(organisation=team.organisation, name="Ava", roles=["client-success-lead"])
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     approve(approval_request, team.ava)
     with pytest.raises(ForbiddenError, match="has approved this and may be you: the same name"):
         approve(approval_request, namesake)
@@ -82,6 +85,6 @@ def test_namesakes_count_separately_after_independent_confirmation(team: Any, tw
     with pytest.raises(ForbiddenError, match="You used one of the two accounts"):
         approve(control_request, twin)
     approve(control_request, team.ada)
-    approve(team.ask(ONE_APPROVER_RULE), twin)
+    approve(team.request_approval(ONE_APPROVER_RULE), twin)
     with pytest.raises(ApplicationError, match="count as two people already"):
         mark_distinct(team.rae, twin, by=admin)

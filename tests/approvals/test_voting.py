@@ -29,12 +29,14 @@ from tests.racing import RacePool, race_pool
 ROUNDS = 12
 
 
-def approve(question: Question, person: Any, **kwargs: Any) -> Vote:
-    return lifecycle.vote(question, by=person, decision="approve", content_hash=question.content_hash, **kwargs)
+def approve(approval_request: Question, person: Any, **kwargs: Any) -> Vote:
+    return lifecycle.vote(
+        approval_request, by=person, decision="approve", content_hash=approval_request.content_hash, **kwargs
+    )
 
 
 def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     first_vote = approve(approval_request, team.ava)
     withdrawn = lifecycle.withdraw_vote(first_vote, by=team.ava)
     assert withdrawn.withdrawn_at
@@ -51,7 +53,7 @@ def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
 
 
 def test_only_own_unconsumed_vote_can_be_withdrawn(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with pytest.raises(ForbiddenError):
         lifecycle.withdraw_vote(vote, by=team.cleo)
@@ -67,7 +69,7 @@ def test_only_own_unconsumed_vote_can_be_withdrawn(team: Any) -> None:
 
 @pytest.mark.parametrize("state", ["granted", "rejected", "void", "expired"])
 def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with transaction.atomic():
         lifecycle.close(Question.objects.get(pk=approval_request.pk), state)
@@ -79,7 +81,7 @@ def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> No
 
 
 def test_database_requires_audited_withdrawal_and_blocks_other_updates(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Vote.objects.filter(pk=vote.pk).update(withdrawn_at=database_now())
@@ -108,7 +110,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
     """Either the vote is gone and nothing was decided, or everything was decided and the vote stays."""
     win_counts = {"taken back": 0, "decided": 0}
     for number in range(ROUNDS):
-        approval_request = team.ask()
+        approval_request = team.request_approval()
         vote = approve(approval_request, team.ava)
         vote_outcome, withdrawal_outcome = pair.run_interleaved(
             number, partial(approve, approval_request, team.cleo), partial(lifecycle.withdraw_vote, vote, by=team.ava)
@@ -131,7 +133,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
 
 
 def test_concurrent_withdrawals_record_one_event(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with race_pool(10) as crowd:
         outcomes = crowd.run_simultaneously(*[partial(lifecycle.withdraw_vote, vote, by=team.ava)] * 10)
@@ -140,7 +142,7 @@ def test_concurrent_withdrawals_record_one_event(team: Any) -> None:
 
 
 def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     approve(approval_request, team.ava)
     browser = sign_in(team.ava)
     assert "Withdraw my vote" in compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
@@ -154,7 +156,7 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
 
 
 def test_api_withdraws_only_own_vote(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     path = f"/api/v1/approvals/{approval_request.pk}/votes/mine"
     approve(approval_request, team.ava)
     assert make_api_client(team.cleo, "approve").delete(path).status_code == 404
@@ -169,7 +171,7 @@ def test_api_withdraws_only_own_vote(team: Any) -> None:
 
 
 def test_notification_link_redirects_through_login(team: Any) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     browser = Client()
     url = f"/approvals/{approval_request.pk}/"
     redirect = browser.get(url)
@@ -180,7 +182,7 @@ def test_notification_link_redirects_through_login(team: Any) -> None:
 
 
 def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
-    approval_request = team.ask(losses=["Ten links"])
+    approval_request = team.request_approval(losses=["Ten links"])
     browser = sign_in(team.ava)
     expire_recent_sign_in(browser)
     url = f"/approvals/{approval_request.pk}/"
@@ -199,22 +201,22 @@ def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
 
 
 def test_approvals_page_groups_pending_voted_and_other_requests(team: Any) -> None:
-    pending, answered = team.ask(title="Mine"), team.ask(title="Answered")
-    own_request = team.ask(requester=team.ava, title="Hers")
+    pending, answered = team.request_approval(title="Mine"), team.request_approval(title="Answered")
+    own_request = team.request_approval(requester=team.ava, title="Hers")
     approve(answered, team.ava, note="Fine")
     page = sign_in(team.ava).get("/approvals/").content.decode()
-    needed, rest = page.split("My votes")
+    needed, remaining_html = page.split("My votes")
     assert pending.title in needed
-    assert answered.title in rest
-    assert "“Fine”" in rest
-    assert own_request.title in rest.split("Other open requests")[1]
+    assert answered.title in remaining_html
+    assert "“Fine”" in remaining_html
+    assert own_request.title in remaining_html.split("Other open requests")[1]
 
 
 @pytest.mark.parametrize("ann_first", [True, False])
 def test_voter_with_two_roles_leaves_slot_colleague_can_fill(team: Any, ann_first: bool) -> None:
     ann = PersonFactory(organisation=team.organisation, roles=["founder", "client-success-lead"])
     Person.objects.filter(pk=team.cleo.pk).update(active=False)
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     for person in (ann, team.ava) if ann_first else (team.ava, ann):
         approve(approval_request, person)
     approval_request.refresh_from_db()
@@ -227,7 +229,7 @@ def test_slot_assignment_keeps_remaining_slots_fillable(team: Any) -> None:
         PersonFactory(organisation=team.organisation, roles=roles)
         for roles in (["founder", "cto"], ["cto", "engineering-lead"], ["cto", "human-owner"])
     )
-    approval_request = team.ask({"all_of": ["founder", "cto", "engineering-lead", "human-owner"]})
+    approval_request = team.request_approval({"all_of": ["founder", "cto", "engineering-lead", "human-owner"]})
     for person in (ann, cora, both, team.ava):
         approve(approval_request, person)
     approval_request.refresh_from_db()
@@ -236,8 +238,8 @@ def test_slot_assignment_keeps_remaining_slots_fillable(team: Any) -> None:
 
 def test_stakeholder_cannot_see_titles_of_other_requests(team: Any) -> None:
     stella = PersonFactory(organisation=team.organisation, roles=["stakeholder"])
-    team.ask(title="Say that data was lost")
-    team.ask(title="Put version 7 back", environment=None)
+    team.request_approval(title="Say that data was lost")
+    team.request_approval(title="Put version 7 back", environment=None)
     page = sign_in(stella).get("/approvals/").content.decode()
     assert "Waiting for me" in page
     assert "Say that data was lost" not in page
@@ -246,7 +248,7 @@ def test_stakeholder_cannot_see_titles_of_other_requests(team: Any) -> None:
 
 @pytest.mark.parametrize("name", ["", "<script>", "x" * 61])
 def test_vote_with_unrequired_role_is_forbidden(team: Any, name: str) -> None:
-    approval_request = team.ask()
+    approval_request = team.request_approval()
     if name:
         with pytest.raises(ForbiddenError):
             approve(approval_request, team.ava, role=name)

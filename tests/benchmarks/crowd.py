@@ -85,7 +85,7 @@ class ReaderProcess:
 
 def measure(stack: BenchmarkStack, readers: int, rounds: int) -> FanOutMetrics:
     """Post `rounds` updates while all readers are connected."""
-    frame_log = stack.places.run / "frames"
+    frame_log = stack.data_dir.run / "frames"
     frame_log.touch()
     baseline_connections = _count_db_connections()
     _start_web_server(stack, frame_log)
@@ -143,7 +143,7 @@ def _publish_update(
 
 def _measure_nchan(stack: BenchmarkStack, body: bytes, readers: int, rounds: int) -> list[list[float]]:
     """Send the same bytes through nchan to as many readers."""
-    folder = stack.places.run / "nchan"
+    folder = stack.data_dir.run / "nchan"
     folder.mkdir()
     latencies = []
     with fan_out.nchan(folder, NCHAN_PORT), _message_builder(body) as message:

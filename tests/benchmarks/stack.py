@@ -26,7 +26,7 @@ from rollback_portal.instance.supervisor import Supervisor
 class BenchmarkStack:
     """A running pair of servers. `env` is what a process of the product gets; `owner_url` may change tables."""
 
-    places: DataDir
+    data_dir: DataDir
     env: dict[str, str]
     owner_url: str
     supervisor: Supervisor
@@ -34,15 +34,15 @@ class BenchmarkStack:
     @property
     def sockets(self) -> Path:
         """The folder of the servers' sockets."""
-        return Path((self.places.run / "sockets").read_text())
+        return Path((self.data_dir.run / "sockets").read_text())
 
     def pid(self, name: str) -> int:
         """Return the process id of one of our children, `valkey` or `worker-2`."""
-        return int(json.loads((self.places.run / f"{name}.pid").read_text())["pid"])
+        return int(json.loads((self.data_dir.run / f"{name}.pid").read_text())["pid"])
 
     def list_log_errors(self) -> list[str]:
         """Return the warning and error lines in the worker logs."""
-        lines = [line for path in sorted(self.places.log.glob("worker*")) for line in path.read_text().splitlines()]
+        lines = [line for path in sorted(self.data_dir.log.glob("worker*")) for line in path.read_text().splitlines()]
         return [
             line for line in lines if " WARNING " in line or " ERROR " in line or "WARNING/" in line or "ERROR/" in line
         ]

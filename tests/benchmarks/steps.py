@@ -56,7 +56,7 @@ class StepTimings:
     """Milliseconds per step for each round: wall-clock time and the contestant's CPU time."""
 
     wall: list[float] = field(default_factory=list)
-    own: list[float] = field(default_factory=list)
+    cpu_seconds: list[float] = field(default_factory=list)
 
 
 def measure(servers: BenchmarkStack, steps: int, rounds: int, warm: int = 2) -> dict[str, StepTimings]:
@@ -72,7 +72,7 @@ def measure(servers: BenchmarkStack, steps: int, rounds: int, warm: int = 2) -> 
                 wall, cpu = (float(seconds) * 1000 / steps for seconds in _read_line(process).split())
                 if round_number >= warm:
                     timings[name].wall.append(wall)
-                    timings[name].own.append(cpu)
+                    timings[name].cpu_seconds.append(cpu)
     return timings
 
 
@@ -88,8 +88,8 @@ def format_table(timings: dict[str, StepTimings]) -> str:
         "|---|---|---|---|---|---|",
     ]
     for name, title in NAMES.items():
-        wall, cpu = median(timings[name].wall), median(timings[name].own)
-        wall_ratio, cpu_ratio = wall / median(timings["dbos"].wall), cpu / median(timings["dbos"].own)
+        wall, cpu = median(timings[name].wall), median(timings[name].cpu_seconds)
+        wall_ratio, cpu_ratio = wall / median(timings["dbos"].wall), cpu / median(timings["dbos"].cpu_seconds)
         cpu_cells = f"{cpu:.2f} | {cpu_ratio:.2f}" if name != "celery" else "– | –"
         lines.append(f"| {title} | {wall:.2f} | {p95(timings[name].wall):.2f} | {wall_ratio:.2f} | {cpu_cells} |")
     return "\n".join(lines)

@@ -75,7 +75,7 @@ def test_api_returns_404_for_other_organisation(api_client_for, mallory, inciden
 
 
 def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for, ian, incident, item):
-    lifecycle.close_from_tracker(item, result="done", at=None, source="Linear", status="Done", url="")
+    lifecycle.close_from_tracker(item, result="done", closed_at=None, source="Linear", status="Done", url="")
     assert "closed in the tracker" in browser_for(ian).get(incident.get_absolute_url()).content.decode()
     assert (
         "Nobody has ticked it here" in browser_for(ian).get(reverse("checklists:item", args=[item.pk])).content.decode()

@@ -124,8 +124,8 @@ def test_query_count_is_independent_of_probe_count(environment):
 def test_lagging_probe_reports_actual_interval(environment, every, ago, expected_text):
     assert probe_interval.describe_intervals([environment]) == {}
     create_rounds(environment, 0, 0, 0, 0, 0, 0, every=every, ago=ago)
-    (shown,) = build_environment_panels(environment.service)
-    assert shown.probe_note.startswith(expected_text)
+    (panel,) = build_environment_panels(environment.service)
+    assert panel.probe_note.startswith(expected_text)
 
 
 def test_error_series_is_downsampled(environment):

@@ -85,7 +85,7 @@ def runner(
     monkeypatch.setattr(
         playbook_lookup,
         "_lookups",
-        [playbook_lookup.PlaybookLookup(exists=lambda *_: True, fitting=lambda _: ("rollback",))],
+        [playbook_lookup.PlaybookLookup(exists=lambda *_: True, list_applicable=lambda _: ("rollback",))],
     )
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)

@@ -19,10 +19,10 @@ class FakePortalHandler(BaseHTTPRequestHandler):
     """Drops the first POST without a response, redirects `/old`, and serves HTML at `/blog`."""
 
     keys: list[str | None] = []
-    seen: list[str] = []
+    requested_paths: list[str] = []
 
     def do_GET(self) -> None:
-        self.seen.append(self.path)
+        self.requested_paths.append(self.path)
         self.send_response(302 if self.path.startswith("/old") else 200)
         self.send_header("Location", "/new/")
         self.end_headers()
@@ -42,7 +42,7 @@ class FakePortalHandler(BaseHTTPRequestHandler):
 @pytest.fixture
 def server_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
-    FakePortalHandler.keys, FakePortalHandler.seen = [], []
+    FakePortalHandler.keys, FakePortalHandler.requested_paths = [], []
     with HTTPServer(("127.0.0.1", 0), FakePortalHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield f"http://127.0.0.1:{server.server_port}"
@@ -58,7 +58,7 @@ def test_lost_response_is_retried_with_same_idempotency_key(server_url: str) -> 
 def test_redirect_is_not_followed(server_url: str) -> None:
     with pytest.raises(UsageError, match=r"leads to /new/\. Set PORTAL_URL"):
         PortalClient(f"{server_url}/old", "rb_x").get("/incidents")
-    assert FakePortalHandler.seen == ["/old/api/v1/incidents"]
+    assert FakePortalHandler.requested_paths == ["/old/api/v1/incidents"]
 
 
 def test_non_portal_response_raises_error(server_url: str) -> None:

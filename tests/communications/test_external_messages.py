@@ -161,8 +161,8 @@ def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident,
     )
     waiting = response.json()
     assert (response.status_code, waiting["state"], waiting["text"]) == (202, "open", UPDATE_TEXT)
-    listed = api_client_for(cleo).get(f"/incidents/{incident.pk}/waiting-updates").json()["items"]
-    assert [entry["approval"] for entry in listed] == [waiting["approval"]]
+    pending_updates = api_client_for(cleo).get(f"/incidents/{incident.pk}/waiting-updates").json()["items"]
+    assert [entry["approval"] for entry in pending_updates] == [waiting["approval"]]
     assert api_client_for(cleo).post(f"/waiting-updates/{waiting['id']}/withdrawal").status_code == 403
     assert api_client_for(ian).post(f"/waiting-updates/{waiting['id']}/withdrawal").json()["state"] == "void"
     assert not Update.objects.exists()

@@ -35,7 +35,7 @@ def portal(environment, provider_simulators):
         organisation=environment.organisation, simulators=provider_simulators, provider="resend", name="Mail"
     )
     names = {environment.pk: "The portal"}
-    public_page.configure(environment.organisation, by=amy, open=True, words="", names=names, mail=mail)
+    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, mail=mail)
     return Component.objects.get()
 
 

@@ -47,7 +47,7 @@ def amy(environment):
 @pytest.fixture
 def open_status_page(environment, amy):
     return public_page.configure(
-        environment.organisation, by=amy, open=True, words="Hello", names={environment.pk: "The portal"}
+        environment.organisation, by=amy, open=True, intro="Hello", names={environment.pk: "The portal"}
     )
 
 
@@ -183,7 +183,7 @@ def test_the_feed_has_every_problem_that_the_page_lists(client, open_status_page
 
 def test_only_administrators_change_it(environment, ian):
     with pytest.raises(ForbiddenError):
-        public_page.configure(environment.organisation, by=ian, open=True, words="", names={})
+        public_page.configure(environment.organisation, by=ian, open=True, intro="", names={})
     assert not StatusPage.objects.exists()
 
 

@@ -152,14 +152,14 @@ def test_disallowed_or_invalid_push_subscription_is_rejected(mia: Any, monkeypat
 
 
 @pytest.mark.parametrize(
-    ("begins", "ends", "at", "quiet"),
+    ("begins", "ends", "local_time", "quiet"),
     [("22:00", "07:00", "23:30", True), ("22:00", "07:00", "06:59", True), ("22:00", "07:00", "07:00", False),
      ("13:00", "14:00", "13:30", True), ("13:00", "14:00", "12:59", False)],
 )  # fmt: skip
-def test_quiet_hours_use_persons_time_zone(mia: Any, begins: str, ends: str, at: str, quiet: bool) -> None:
+def test_quiet_hours_use_persons_time_zone(mia: Any, begins: str, ends: str, local_time: str, quiet: bool) -> None:
     mia.user.time_zone = "Australia/Melbourne"  # eleven hours ahead of UTC in January
     mia.quiet_from, mia.quiet_until = time.fromisoformat(begins), time.fromisoformat(ends)
-    clock = time.fromisoformat(at)
+    clock = time.fromisoformat(local_time)
     now = datetime(2026, 1, 10, (clock.hour - 11) % 24, clock.minute, tzinfo=UTC)
     assert preferences.is_in_quiet_hours(mia, now) is quiet
 

@@ -18,7 +18,7 @@ from tests.providers.factories import ConnectionFactory
 
 __all__ = ["allow_loopback"]
 
-ADA, BO, GONE = "ada@agency.example", "bo@agency.example", "gone@agency.example"
+ADA, BO, UNKNOWN_RECIPIENT = "ada@agency.example", "bo@agency.example", "gone@agency.example"
 
 
 @pytest.fixture
@@ -45,8 +45,8 @@ def mail(environment, server):
 @pytest.mark.django_db(transaction=True)
 def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, mail, server, amy, ian):
     organisation = environment.organisation
-    public_page.configure(organisation, by=amy, open=True, words="", names={environment.pk: "The portal"}, mail=mail)
-    for email in (ADA, BO, GONE):
+    public_page.configure(organisation, by=amy, open=True, intro="", names={environment.pk: "The portal"}, mail=mail)
+    for email in (ADA, BO, UNKNOWN_RECIPIENT):
         subscriptions.confirm(subscriptions.request_subscription(organisation, email))
     Notice.objects.all().delete()
     server.answers[b"<bo"] = "451 come back later"
@@ -58,7 +58,7 @@ def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, ma
     delivery.deliver_due()
     assert [email["To"] for email in server.mails] == [ADA, BO]
     assert "/subscriptions/" in server.mails[1]["List-Unsubscribe"]
-    assert Subscription.objects.get(paused_at__isnull=False).address == GONE
+    assert Subscription.objects.get(paused_at__isnull=False).address == UNKNOWN_RECIPIENT
 
 
 @pytest.mark.django_db(transaction=True)

@@ -28,11 +28,11 @@ def reload_incident(incident):
 def create_probe_history(environment, version):
     """Create one probe round per minute for the last half hour."""
     for minutes in range(30, 0, -1):
-        at = timezone.now() - timedelta(minutes=minutes)
+        probed_at = timezone.now() - timedelta(minutes=minutes)
         ProbeRound.objects.create(
             organisation=environment.organisation,
             environment=environment,
-            at=at,
+            at=probed_at,
             requests=12,
             failures=4 if minutes > 5 else 0,
             slowest_ms=200,
@@ -52,7 +52,7 @@ def test_the_phases_follow_the_incident(incident, ian):
     lifecycle.start_recovery(incident)
     page_status = build_status(reload_incident(incident))
     assert [phase.state for phase in page_status.phases] == ["past", "past", "current", "next", "next"]
-    assert all(phase.at for phase in page_status.phases[:3])
+    assert all(phase.started_at for phase in page_status.phases[:3])
     assert "rolling back a recent change" in page_status.phase_text
     lifecycle.start_monitoring(incident)
     assert "The change has been rolled back." in build_status(reload_incident(incident)).phase_text

@@ -30,8 +30,8 @@ def test_template_has_no_hardcoded_text(name: str) -> None:
     literals = re.findall(r'(?:fact|text|title)="([^"]+)"', " ".join(re.findall(r"\{%.*?%\}", text, re.DOTALL)))
     static_html = re.sub(r"\{%.*?%\}|\{\{.*?\}\}", "", text, flags=re.DOTALL)
     labels = re.findall(r'(?:aria-label|title|alt|placeholder)="([^"]+)"', static_html)
-    words = re.findall(r"[^\W\d]+", " ".join([re.sub(r"<[^>]*>", " ", static_html), *labels, *literals]))
-    assert {word for word in words if word.lower() not in ALLOWED_WORDS} == set(), FAILURE_HINT
+    hardcoded_words = re.findall(r"[^\W\d]+", " ".join([re.sub(r"<[^>]*>", " ", static_html), *labels, *literals]))
+    assert {word for word in hardcoded_words if word.lower() not in ALLOWED_WORDS} == set(), FAILURE_HINT
 
 
 @pytest.mark.parametrize("name", TEMPLATES)

@@ -50,7 +50,7 @@ def api_environment(environment):
 def organisation(environment, api_environment, amy, mail):
     """An organisation with a public, two-component status page that accepts subscriptions."""
     names = {environment.pk: "The portal", api_environment.pk: "The API"}
-    public_page.configure(environment.organisation, by=amy, open=True, words="", names=names, mail=mail)
+    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, mail=mail)
     return environment.organisation
 
 
@@ -127,7 +127,7 @@ def test_subscriber_gets_selected_components_and_resolution_of_notified_incident
         organisation,
         by=PersonFactory(organisation=organisation, roles=["admin"]),
         open=False,
-        words="",
+        intro="",
         names={environment.pk: "The portal"},
         mail=public_page.get_open_page("motion").mail,
     )
@@ -173,7 +173,7 @@ def test_undeliverable_email_does_not_block_other_subscribers(organisation, inci
 def test_bounce_pauses_subscription_until_reconfirmed(organisation, mail):
     ada, bo = create_subscriptions(organisation, ADA, "bo@agency.example")
     for event, to in (("email.bounced", "Ada <ADA@agency.example>"), ("email.delivery_delayed", bo.address)):
-        hook_received.send(None, connection=mail, delivery="1", event=event, told={"data": {"to": [to]}})
+        hook_received.send(None, connection=mail, delivery="1", event=event, payload={"data": {"to": [to]}})
     ada.refresh_from_db()
     bo.refresh_from_db()
     assert (ada.state, bo.state) == ("paused", "heard")
@@ -240,7 +240,7 @@ def test_resubscribing_does_not_modify_existing_subscription(organisation):
 
 @pytest.mark.django_db
 def test_subscribing_requires_email_connection(client, organisation, environment, amy):
-    public_page.configure(organisation, by=amy, open=True, words="", names={environment.pk: "The portal"})
+    public_page.configure(organisation, by=amy, open=True, intro="", names={environment.pk: "The portal"})
     assert SUBSCRIBE_URL not in client.get("/status/motion/").content.decode()
     assert "sends no mails" in client.get(SUBSCRIBE_URL).content.decode()
     with pytest.raises(ApplicationError, match="sends no mails"):

@@ -129,8 +129,8 @@ def test_high_risk_requests_cannot_be_approved_from_slack(
     overrides, slack, staging, environment, request_approval, linked_account
 ):
     """Production, data loss and typed confirmation get no button, and a forged press has no effect."""
-    place = overrides.pop("environment", staging) or environment
-    approval_request = request_approval(place, **overrides)
+    target_environment = overrides.pop("environment", staging) or environment
+    approval_request = request_approval(target_environment, **overrides)
     deliver()
     vote_message = slack.find_message("Waiting for approval")
     assert list_button_actions(vote_message) == []

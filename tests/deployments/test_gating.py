@@ -14,7 +14,7 @@ def check_gate(environment: Environment, version: str = "v2") -> gate.GateResult
 
 def stub_playbooks(monkeypatch, *slugs: str) -> None:
     stub_plans = playbook_lookup.PlaybookLookup(
-        exists=lambda organisation, slug: slug in slugs, fitting=lambda environment: slugs
+        exists=lambda organisation, slug: slug in slugs, list_applicable=lambda environment: slugs
     )
     monkeypatch.setattr(playbook_lookup, "_lookups", [stub_plans])
 

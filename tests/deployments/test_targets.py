@@ -172,7 +172,7 @@ def test_targets_are_listed_while_host_is_unreachable(mavericks: Organisation) -
     DeploymentFactory(environment=environment)
     environment.refresh_from_db()
 
-    newest, older = list_targets(environment)
+    newer, older = list_targets(environment)
 
     assert (older.known_good, older.usable, older.state) == (True, None, "unknown")
     assert probe_targets(environment).problem.startswith("Vercel could not be reached")

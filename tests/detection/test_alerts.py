@@ -194,8 +194,8 @@ def test_severer_alert_escalates_incident_and_alert_after_resolution_opens_new_o
 
 def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: int) -> None:
     """Deliver a provider's firing or resolved notification for the same alert."""
-    at = timezone.now() - timedelta(minutes=minutes_ago)
-    timestamp, status = at.isoformat(), "firing" if fires else "resolved"
+    fired_at = timezone.now() - timedelta(minutes=minutes_ago)
+    timestamp, status = fired_at.isoformat(), "firing" if fires else "resolved"
     grouped = {
         "fingerprint": "f1",
         "status": status,
@@ -210,7 +210,7 @@ def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: in
         "datadog": DATADOG_PAYLOAD
         | {
             "transition": "Triggered" if fires else "Recovered",
-            "date": str(int(at.timestamp() * 1000)),
+            "date": str(int(fired_at.timestamp() * 1000)),
         },
         "pagerduty": {
             "event": {
@@ -227,7 +227,7 @@ def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: in
             "data": {"issue": {"id": "9", "lastSeen": timestamp}},
         },
     }
-    alerts.handle_webhook(None, connection=source, told=payloads[slug])
+    alerts.handle_webhook(None, connection=source, payload=payloads[slug])
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana", "datadog", "pagerduty", "sentry", "sentry issue"])
@@ -273,7 +273,7 @@ def test_concurrent_alerts_declare_one_incident(transactional_db: None) -> None:
     with race_pool(8) as pool:
         outcomes = pool.run_simultaneously(
             *(
-                lambda key=f"f{number % 4}", at=number: post_alert(source, key, start_time=f"03:0{at}")
+                lambda key=f"f{number % 4}", minute=number: post_alert(source, key, start_time=f"03:0{minute}")
                 for number in range(8)
             )
         )

@@ -67,7 +67,7 @@ def test_windowed_count_fires_immediately_above_threshold() -> None:
 
 def test_trigger_state_round_trips_through_row() -> None:
     for state in evaluate_readings(ERROR_RATE_TRIGGER, [6, None, 4]):
-        assert TriggerState.of(state.as_json()) == state
+        assert TriggerState.from_json(state.as_json()) == state
 
 
 def test_trigger_key_depends_on_threshold_not_text() -> None:

@@ -118,7 +118,7 @@ def _check_restore(rig: Rig, clients: Clients, tally: Tally, verdict: dict[str, 
     started_at = time.time()
     problems = find_problems(run_restore(rig, clients))
     verdict["violations"] += [{"check": "F20", "subject": "restore", "what": description} for description in problems]
-    tally.record_fault("F20", "a backup restored", began=started_at)
+    tally.record_fault("F20", "a backup restored", started_at=started_at)
 
 
 def _run_phase(

@@ -105,18 +105,18 @@ class ViewerSession:
     viewer: str
     incident: str
     left_at: float
-    shown: tuple[ReceivedEvent, ...]
+    received_events: tuple[ReceivedEvent, ...]
 
 
 @dataclass(frozen=True)
 class RunSnapshot:
-    """A sampled run state; `code` is the lease holder's schema epoch and `wanted` the database's."""
+    """A sampled run state; `code` is the lease holder's schema epoch and `database_epoch` the database's."""
 
     rollback: str
     state: str
     fence: int
     code: int
-    wanted: int | None
+    database_epoch: int | None
     at: float
 
 
@@ -222,7 +222,8 @@ class Evidence:
             commit_times = [event.committed_at for event in self.events_of.get(rollback, [])]
             for attempt in attempts:
                 committed_at[attempt.id] = min(
-                    (at for at in commit_times if at >= attempt.intended_at), default=float("inf")
+                    (commit_time for commit_time in commit_times if commit_time >= attempt.intended_at),
+                    default=float("inf"),
                 )
         return committed_at
 

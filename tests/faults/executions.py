@@ -120,7 +120,7 @@ class Execution:
         if withdrawal.ident is not None:
             withdrawal.join()
             self._vote_with_retries(self.people["founder"], proposal)  # rejected if already started
-        run_state = self.crew.watch.wait(self.rollback, 10.0, until=lambda seen: seen.state != "awaiting_approval")
+        run_state = self.crew.watch.wait(self.rollback, 10.0, until=lambda status: status.state != "awaiting_approval")
         return run_state is not None and run_state.state not in {"awaiting_approval", "rejected"}
 
     def _vote_with_retries(self, user: User, proposal: dict[str, Any]) -> None:
@@ -158,7 +158,7 @@ class Execution:
             thread.start()
         for thread in threads:
             thread.join()
-        self.crew.tally.record_fault("F18", f"{len(threads)} people at once", began=started_at, times=len(threads))
+        self.crew.tally.record_fault("F18", f"{len(threads)} people at once", started_at=started_at, times=len(threads))
 
     # --- while it runs ---------------------------------------------------------------------------
 
@@ -205,7 +205,7 @@ class Execution:
             self.crew.tally.record_anomaly(f"{self.slot.name} was frozen, and is not: {response.body}")
         for freeze in frozen:
             self._lift_freeze(freeze)
-        self.crew.tally.record_fault("freeze", self.slot.name, began=started_at, affected=[self.rollback])
+        self.crew.tally.record_fault("freeze", self.slot.name, started_at=started_at, affected=[self.rollback])
 
     def _list_active_freezes(self) -> list[str]:
         """Return this slot's active freezes, including any whose creation response was lost."""

@@ -23,17 +23,17 @@ START_SECONDS = 60.0
 
 @dataclass
 class Child:
-    """A forked process. `ended` is set once the zygote has reaped it; `code` is then its exit status."""
+    """A forked process. `exited` is set once the zygote has reaped it; `code` is then its exit status."""
 
     name: str
     pid: int
-    ended: threading.Event = field(default_factory=threading.Event)
+    exited: threading.Event = field(default_factory=threading.Event)
     code: int | None = None
 
     @property
     def alive(self) -> bool:
         """Whether it has not ended yet."""
-        return not self.ended.is_set()
+        return not self.exited.is_set()
 
     def signal(self, signum: signal.Signals) -> None:
         """Send a signal, unless it is gone."""
@@ -44,7 +44,7 @@ class Child:
     def kill(self, within: float = 10.0) -> None:
         """Send SIGKILL and wait until the process is reaped."""
         self.signal(signal.SIGKILL)
-        self.ended.wait(within)
+        self.exited.wait(within)
 
 
 class Zygote:
@@ -108,7 +108,7 @@ class Zygote:
         """Call `module:function` in a fork and return what it returned. Raises RuntimeError with its log."""
         name = f"call-{function.rpartition(':')[2]}"
         child = self.fork("call", name, function=function, arguments=arguments, result=str(result))
-        if not child.ended.wait(within) or child.code != 0:
+        if not child.exited.wait(within) or child.code != 0:
             child.kill()
             raise RuntimeError(f"{function} failed:\n{(self.logs / f'{name}.log').read_text()[-4000:]}")
         return_value = json.loads(result.read_text())
@@ -127,6 +127,6 @@ class Zygote:
             else:
                 child = self.children.pop(message["ended"])
                 child.code = message["code"]
-                child.ended.set()
+                child.exited.set()
         for child in list(self.children.values()):
-            child.ended.set()
+            child.exited.set()

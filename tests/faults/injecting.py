@@ -71,7 +71,7 @@ class Injector:
         heapq.heappush(self._healing, (time.monotonic() + seconds, next(self._numbers), heal))
 
     def heal_after(
-        self, key: str, seconds: float, kind: str, what: str, heal: Callable[[], None], *, hits: bool = True
+        self, key: str, seconds: float, kind: str, description: str, heal: Callable[[], None], *, hits: bool = True
     ) -> None:
         """Schedule healing, and block other faults on `key` until then.
 
@@ -84,7 +84,10 @@ class Injector:
             heal()
             self.busy.discard(key)
             self.tally.record_fault(
-                kind, what, began=started_at, affected={*leased_runs, *(self.list_leased_runs(key) if hits else [])}
+                kind,
+                description,
+                started_at=started_at,
+                affected={*leased_runs, *(self.list_leased_runs(key) if hits else [])},
             )
 
         self.schedule(seconds, heal_and_record)

@@ -79,8 +79,10 @@ def judge(
             evidence, [fault for fault in faults if fault["began"] >= production_from]
         ),
         "viewers": len(evidence.viewings),
-        "shown": sum(len(viewing.shown) for viewing in evidence.viewings),
-        "lines": sum(viewing.shown[-1].connection for viewing in evidence.viewings if viewing.shown),
+        "shown": sum(len(viewing.received_events) for viewing in evidence.viewings),
+        "lines": sum(
+            viewing.received_events[-1].connection for viewing in evidence.viewings if viewing.received_events
+        ),
         "anchors": len(evidence.anchors),
         "sightings": len(evidence.sightings),
         "overlapping": count_multi_fault_runs(evidence, faults),
@@ -127,8 +129,8 @@ def count_multi_fault_runs(evidence: Evidence, faults: list[dict[str, Any]]) -> 
     for fault in faults:
         affected = fault["affected"] or [
             key
-            for key, (started_at, ended) in spans.items()
-            if started_at <= fault["healed"] and fault["began"] <= ended
+            for key, (started_at, ended_at) in spans.items()
+            if started_at <= fault["healed"] and fault["began"] <= ended_at
         ]
         for key in affected:
             if key in counts:

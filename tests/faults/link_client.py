@@ -77,6 +77,6 @@ class Links:
         """Reset the next connection after `size` bytes; 0 disarms."""
         self._send_command("cut", name, bytes=size)
 
-    def at_commit(self, name: str, how: list[str]) -> int:
+    def at_commit(self, name: str, fault_modes: list[str]) -> int:
         """Arm faults for the next COMMITs (an empty list disarms); return how many were intercepted so far."""
-        return int(self._send_command("commit", name, how=how)["met"])
+        return int(self._send_command("commit", name, how=fault_modes)["met"])

@@ -98,8 +98,8 @@ class ProxyConnection:
         link, flows = self.link, self.link.flows[direction]
         with contextlib.suppress(OSError):
             while chunk := await reader.read(CHUNK_BYTES):
-                if not self.backend and direction == "down" and (at := chunk.find(BACKEND_KEY)) >= 0:
-                    self.backend = struct.unpack("!I", chunk[at + 5 : at + 9])[0]
+                if not self.backend and direction == "down" and (offset := chunk.find(BACKEND_KEY)) >= 0:
+                    self.backend = struct.unpack("!I", chunk[offset + 5 : offset + 9])[0]
                 if link.latency:
                     await asyncio.sleep(link.latency)
                 if not flows.is_set():

@@ -84,10 +84,10 @@ def remove_event(kind: str, position: int) -> Mutation:
     return lambda evidence: replace_events(evidence, remaining)
 
 
-def add_freeze(at: float, lifted: float | None = None, **changes: Any) -> Mutation:
+def add_freeze(frozen_at: float, lifted: float | None = None, **changes: Any) -> Mutation:
     """Add a freeze that is active between the given offsets in seconds."""
     base_freeze = Freeze(
-        "freeze-1", ORGANISATION, "rollbacks", "organisation", "", "", T + at, T + lifted if lifted else None
+        "freeze-1", ORGANISATION, "rollbacks", "organisation", "", "", T + frozen_at, T + lifted if lifted else None
     )
     return change_evidence(freezes=[replace(base_freeze, **changes)])
 

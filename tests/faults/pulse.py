@@ -35,7 +35,7 @@ class LivenessProbe(BackgroundThread):
             elif time.monotonic() - answered_at > self.patience:
                 self.hangs.append(f"The web process {pid} lived and answered nobody for {self.patience:g} s.")
                 web.signal(signal.SIGABRT)  # dumps all thread stacks to its log
-                web.ended.wait(STACK_DUMP_SECONDS)
+                web.exited.wait(STACK_DUMP_SECONDS)
                 web.kill()
 
     def _is_responding(self) -> bool:

@@ -31,7 +31,7 @@ LATEST_EVENT_SQL = "SELECT organisation_id::text, max(seq) FROM timeline_event W
 class RestoreResult:
     """The run's final state, its request counts before and after the restore, and the unfrozen environments."""
 
-    ended: str
+    final_state: str
     before: int
     after: int
     open_environments: int
@@ -39,8 +39,10 @@ class RestoreResult:
 
 def find_problems(restore: RestoreResult) -> Iterator[str]:
     """Yield a message for each violated expectation after a restore."""
-    if restore.ended != "succeeded" or not restore.before:
-        yield f"The run before the restore ended {restore.ended} with {restore.before} requests: nothing was tried."
+    if restore.final_state != "succeeded" or not restore.before:
+        yield (
+            f"The run before the restore ended {restore.final_state} with {restore.before} requests: nothing was tried."
+        )
     if restore.after:
         yield f"After the restore {restore.after} requests were sent for a run that had been done already."
     if restore.open_environments:
@@ -57,7 +59,7 @@ def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
     backup = rig.databases.create_backup()
     for name in WORKERS:
         rig.start(name)
-    ended = _wait_for(lambda: _get_final_state(rig, rollback))
+    final_state = _wait_for(lambda: _get_final_state(rig, rollback))
     _wait_for(lambda: _is_anchored(rig, rollback))
     _kill_workers(rig)
     sent, last_request_id = _count_requests_after(rig, before), _get_last_request_id(rig)
@@ -70,7 +72,7 @@ def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
     while time.monotonic() < until:
         time.sleep(0.2)  # wait to confirm that nothing is sent
     _kill_workers(rig)
-    return RestoreResult(ended, sent, _count_requests_after(rig, last_request_id), _count_unfrozen(rig))
+    return RestoreResult(final_state, sent, _count_requests_after(rig, last_request_id), _count_unfrozen(rig))
 
 
 def _count_unfrozen(rig: Rig) -> int:
@@ -109,9 +111,9 @@ def _get_final_state(rig: Rig, rollback: str) -> str:
 
 def _is_anchored(rig: Rig, rollback: str) -> bool:
     with rig.connect_database() as connection:
-        organisation, newest = connection.execute(LATEST_EVENT_SQL, [rollback]).fetchall()[0]
+        organisation, latest_seq = connection.execute(LATEST_EVENT_SQL, [rollback]).fetchall()[0]
     anchors = read_anchors(rig.folder / "data" / "anchors" / ANCHOR_FILE_NAME)
-    return any(anchor.organisation == organisation and anchor.seq >= newest for anchor in anchors)
+    return any(anchor.organisation == organisation and anchor.seq >= latest_seq for anchor in anchors)
 
 
 def _get_last_request_id(rig: Rig) -> int:

@@ -97,8 +97,11 @@ def build_approval_request(**changes: Any) -> ApprovalRequest:
 
 def build_step(position: int, finished: float, **changes: Any) -> Step:
     """Return a step that succeeded `finished` seconds after the beginning."""
-    at = T + finished
-    return replace(Step(RUN, position, "action", "succeeded", "halt", at - 1, at - 0.5, at, "", (), False), **changes)
+    timestamp = T + finished
+    return replace(
+        Step(RUN, position, "action", "succeeded", "halt", timestamp - 1, timestamp - 0.5, timestamp, "", (), False),
+        **changes,
+    )
 
 
 def build_attempt(position: int, intended: float, transaction: int, **changes: Any) -> Attempt:
@@ -129,7 +132,7 @@ def build_entry(number: int, attempt: str, received: float, **changes: Any) -> J
     message = number % 2 == 1
     effect = {"kind": "post", "ts": str(number)} if message else {"kind": "rollback", "to": "dpl_old", "was": "dpl_new"}
     path = "/api/chat.postMessage" if message else "/v1/projects/prj/rollback/dpl_old"
-    at = T + received
+    timestamp = T + received
     default = JournalEntry(
         number,
         "slack" if message else "vercel",
@@ -139,10 +142,10 @@ def build_entry(number: int, attempt: str, received: float, **changes: Any) -> J
         "{}",
         attempt,
         "",
-        at,
-        at + 0.01,
+        timestamp,
+        timestamp + 0.01,
         (effect,),
-        at + 0.02,
+        timestamp + 0.02,
         200,
         "answered",
     )

@@ -107,16 +107,16 @@ def register_scenario(name: str, *, ends: str) -> Callable[[Callable[[Trial], Ev
 
 
 @contextmanager
-def background_worker(rollback: Rollback, ended: threading.Event | None = None) -> Iterator[threading.Thread]:
-    """Advance the run in another thread, which sets `ended` when done and is joined on exit."""
+def background_worker(rollback: Rollback, done_event: threading.Event | None = None) -> Iterator[threading.Thread]:
+    """Advance the run in another thread, which sets `done_event` when done and is joined on exit."""
 
     def advance() -> None:
         try:
             loop.advance(rollback.pk)
         finally:
             connections.close_all()
-            if ended:
-                ended.set()
+            if done_event:
+                done_event.set()
 
     thread = threading.Thread(target=advance, name="other worker")
     thread.start()

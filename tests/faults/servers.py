@@ -175,8 +175,10 @@ class Databases:
     def get_proxied_url(self, port: int) -> str:
         """Return the application's database URL through the proxy on `port`."""
         password = self.secrets["DATABASE_PASSWORD"]
-        plain = "sslmode=disable&gssencmode=disable"
-        return f"postgresql://{postgres.APPLICATION_ROLE}:{password}@127.0.0.1:{port}/{postgres.DATABASE}?{plain}"
+        no_tls_options = "sslmode=disable&gssencmode=disable"
+        return (
+            f"postgresql://{postgres.APPLICATION_ROLE}:{password}@127.0.0.1:{port}/{postgres.DATABASE}?{no_tls_options}"
+        )
 
 
 def free_port() -> int:

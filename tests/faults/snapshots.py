@@ -56,9 +56,15 @@ class SnapshotRecorder(BackgroundThread):
         for organisation, seq, head_hash in connection.execute(HEADS_SQL).fetchall():
             if self._has_changed(organisation, (seq, head_hash)):
                 self.heads.write(json.dumps({"organisation": organisation, "seq": seq, "hash": head_hash}) + "\n")
-        for rollback, state, fence, epoch, wanted in connection.execute(RUNS_SQL).fetchall():
-            if self._has_changed(rollback, (state, fence, epoch, wanted)):
-                snapshot = {"rollback": rollback, "state": state, "fence": fence, "code": epoch, "wanted": wanted}
+        for rollback, state, fence, epoch, database_epoch in connection.execute(RUNS_SQL).fetchall():
+            if self._has_changed(rollback, (state, fence, epoch, database_epoch)):
+                snapshot = {
+                    "rollback": rollback,
+                    "state": state,
+                    "fence": fence,
+                    "code": epoch,
+                    "database_epoch": database_epoch,
+                }
                 self.runs.write(json.dumps(snapshot | {"at": time.time()}) + "\n")
 
     def _has_changed(self, key: str, current: tuple[Any, ...]) -> bool:

@@ -60,7 +60,9 @@ class StepVotes:
             thread.start()
         for thread in threads:
             thread.join()
-        self.tally.record_fault("F18", f"{len(threads)} people at once at a step", began=started_at, times=len(threads))
+        self.tally.record_fault(
+            "F18", f"{len(threads)} people at once at a step", started_at=started_at, times=len(threads)
+        )
 
     def _vote(self, user: User, rollback: str, decision: str) -> None:
         """Vote on the run's step requests that await this user; non-approvers have none."""

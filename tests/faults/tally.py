@@ -35,10 +35,12 @@ class Tally:
         self.retry_count = 0  # executions requeued after failing to start
         self._lock = threading.Lock()
 
-    def record_fault(self, kind: str, what: str, *, times: int = 1, began: float = 0.0, affected: Any = ()) -> None:
+    def record_fault(
+        self, kind: str, description: str, *, times: int = 1, started_at: float = 0.0, affected: Any = ()
+    ) -> None:
         """Count a fault that has just been healed, or needs no healing."""
         now = time.time()
-        injected_fault = Fault(kind, what, began or now, now, list(affected))
+        injected_fault = Fault(kind, description, started_at or now, now, list(affected))
         with self._lock:
             self.kinds[kind] += times
             self.faults.append(injected_fault)

@@ -24,8 +24,8 @@ from tests.faults.samples import (
 STEP_APPROVALS: dict[str, Any] = {"approvals": {"all_of": ["founder", "lead"]}}
 
 
-def build_gated_evidence(at: float = 12.5, *, gate: bool = False, **changes: Any) -> Evidence:
-    """Return valid evidence in which the second step is approved `at` seconds after the start.
+def build_gated_evidence(approved_at: float = 12.5, *, gate: bool = False, **changes: Any) -> Evidence:
+    """Return valid evidence in which the second step is approved `approved_at` seconds after the start.
 
     With `gate`, a gate replaces the first step. `changes` override fields of the approval request.
     """
@@ -43,7 +43,9 @@ def build_gated_evidence(at: float = 12.5, *, gate: bool = False, **changes: Any
     }
     base_evidence = replace_events(
         build_valid_evidence(),
-        sorted([*EVENT_SPECS, (at, STEP_APPROVED_EVENT, {"question": "question-2"})], key=lambda line: line[0]),
+        sorted(
+            [*EVENT_SPECS, (approved_at, STEP_APPROVED_EVENT, {"question": "question-2"})], key=lambda line: line[0]
+        ),
     )
     return replace(
         base_evidence,

@@ -26,12 +26,12 @@ OTHER_END = replace(ALL_EVENTS[-1], kind="rollback.failed")
 OTHER_SERVED = {"vercel": {"projects": {"prj": {"aliases": {"www": {"deployment": "dpl_new"}}}}}}
 
 
-def add_viewer(*shown: ReceivedEvent, left_after: float = 90.0) -> Mutation:
+def add_viewer(*received_events: ReceivedEvent, left_after: float = 90.0) -> Mutation:
     """Add a viewer of the run's incident that disconnects `left_after` seconds after the start."""
     return lambda evidence: replace(
         evidence,
         events=[replace(event, incident=INCIDENT) for event in evidence.events],
-        viewings=[ViewerSession("viewer", INCIDENT, T + left_after, shown)],
+        viewings=[ViewerSession("viewer", INCIDENT, T + left_after, received_events)],
     )
 
 
@@ -42,10 +42,10 @@ def add_snapshots(*states: str) -> Mutation:
     )
 
 
-def add_lease_takeover(code: int, wanted: int, *, new_lease: bool = True) -> Mutation:
-    """Add a lease by code of epoch `code` after the database was seen at epoch `wanted`."""
-    after = RunSnapshot(RUN, "running", 2 if new_lease else 1, code, wanted, T + 2)
-    return change_evidence(sightings=[RunSnapshot(RUN, "running", 1, 2, wanted, T + 1), after])
+def add_lease_takeover(code: int, database_epoch: int, *, new_lease: bool = True) -> Mutation:
+    """Add a lease by code of epoch `code` after the database was seen at epoch `database_epoch`."""
+    after = RunSnapshot(RUN, "running", 2 if new_lease else 1, code, database_epoch, T + 2)
+    return change_evidence(sightings=[RunSnapshot(RUN, "running", 1, 2, database_epoch, T + 1), after])
 
 
 def add_anchors(*numbers: int, file: str = ANCHOR_FILE_NAME) -> Mutation:
@@ -151,7 +151,9 @@ def test_evidence_files_are_read_and_truncated_lines_skipped(tmp_path: Path) -> 
     lines = [context | {"seq": 1, "kind": "a", "subject": "s"}, context | {"left": 5.0}]
     viewers, runs = tmp_path / "viewers.jsonl", tmp_path / "runs.jsonl"
     viewers.write_text("\n".join(map(json.dumps, lines)) + '\n{"viewer')
-    runs.write_text('{"rollback": "r", "state": "queued", "fence": 0, "code": 0, "wanted": 2, "at": 1.0}\n{"rol')
+    runs.write_text(
+        '{"rollback": "r", "state": "queued", "fence": 0, "code": 0, "database_epoch": 2, "at": 1.0}\n{"rol'
+    )
     assert list(read_viewer_sessions(viewers)) == [ViewerSession("v", INCIDENT, 5.0, (ReceivedEvent(1, 1, "a", "s"),))]
     assert list(read_run_snapshots(runs)) == [RunSnapshot("r", "queued", 0, 0, 2, 1.0)]
 

@@ -31,14 +31,14 @@ def rig() -> Iterator[Any]:
     with subprocess.Popen([sys.executable, "-c", SERVER], **popen_options) as process:
         assert process.stdout
         web, port = Child("web", process.pid), int(process.stdout.readline())
-        threading.Thread(target=lambda: (process.wait(), web.ended.set()), daemon=True).start()
+        threading.Thread(target=lambda: (process.wait(), web.exited.set()), daemon=True).start()
         yield SimpleNamespace(children={"web": web}, port=port)
         process.kill()
 
 
 def test_hung_web_process_is_reported_and_killed(rig: Any) -> None:
     with LivenessProbe(rig, HANG_TIMEOUT_SECONDS) as pulse:
-        assert not rig.children["web"].ended.wait(2 * HANG_TIMEOUT_SECONDS)  # not killed while responding
+        assert not rig.children["web"].exited.wait(2 * HANG_TIMEOUT_SECONDS)  # not killed while responding
         rig.children["web"].signal(signal.SIGSTOP)
-        assert rig.children["web"].ended.wait(30)
+        assert rig.children["web"].exited.wait(30)
     assert [message.split(" lived")[0] for message in pulse.hangs] == [f"The web process {rig.children['web'].pid}"]

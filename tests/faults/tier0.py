@@ -107,7 +107,7 @@ def _crash_at_each_failpoint(rig: Rig, clients: Clients, watch: RunWatcher, tall
     for batch in batched(runs.items(), VICTIM_BATCH_SIZE):
         victims = {pair: _fork_victim(rig, pair, rollback) for pair, rollback in batch}
         for pair, victim in victims.items():
-            victim.ended.wait(SETTLE_SECONDS)
+            victim.exited.wait(SETTLE_SECONDS)
             if victim.code == FAILPOINT_EXIT_CODE:
                 result.fired.add(pair)
                 tally.record_fault("F2", pair[0], affected=[runs[pair]])
@@ -149,7 +149,7 @@ def _wait_for_end_states(watch: RunWatcher, runs: Iterable[str]) -> list[RunStat
     keys = list(runs)
     with ThreadPoolExecutor(len(keys)) as pool:
         return list(
-            pool.map(lambda key: watch.wait(key, SETTLE_SECONDS, until=lambda seen: seen.state in END_STATES), keys)
+            pool.map(lambda key: watch.wait(key, SETTLE_SECONDS, until=lambda status: status.state in END_STATES), keys)
         )
 
 

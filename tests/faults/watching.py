@@ -47,7 +47,7 @@ class RunWatcher(BackgroundThread):
     ) -> RunState | None:
         """Wait until the run is idle or `until` is true; return its last state, or None if never polled."""
         deadline = time.monotonic() + within
-        is_done = until or (lambda seen: seen.state in IDLE_STATES)
+        is_done = until or (lambda status: status.state in IDLE_STATES)
         with self._changed:
             self._awaited.add(rollback)
             while (remaining := deadline - time.monotonic()) > 0:

@@ -87,7 +87,7 @@ def compose(clean_env: dict[str, str]) -> Iterator[Compose]:
             supervisor.startup_info,
             secrets,
             find_free_port(),
-            DatabaseServers(supervisor.places, {}).ensure_binaries(),
+            DatabaseServers(supervisor.data_dir, {}).ensure_binaries(),
         )
         result = services.run("prepare", services.command("prepare"))
         assert result.returncode == 0, result.stderr

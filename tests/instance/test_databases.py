@@ -42,7 +42,7 @@ def test_postgres_18_listens_on_socket_only_with_durability_enabled(supervisor: 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there a log out takes the user's shared memory away")
 def test_postgres_uses_no_shared_memory_removed_at_logout(supervisor: SupervisorProcess) -> None:
-    maps = Path(f"/proc/{wait_for_pid(supervisor.places, 'postgres')}/maps").read_text()
+    maps = Path(f"/proc/{wait_for_pid(supervisor.data_dir, 'postgres')}/maps").read_text()
     assert "postgres" in maps
     assert "/dev/shm/" not in maps
 
@@ -79,14 +79,14 @@ def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[
     with SupervisorProcess("databases", data_dir, clean_env) as first_run:
         run_sql(first_run.startup_info["DATABASE_OWNER_URL"], "create table notes as select 'kept' as note")
         redis.Redis.from_url(first_run.startup_info["REDIS_URL"]).set("note", "kept")
-        pids = [wait_for_pid(first_run.places, name) for name in ("postgres", "valkey")]
+        pids = [wait_for_pid(first_run.data_dir, name) for name in ("postgres", "valkey")]
         first_run.kill()
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         for pid in pids:
             eventually(lambda pid=pid: has_exited(pid))
-    old_sockets = (first_run.places.run / "sockets").read_text().splitlines()[0]
+    old_sockets = (first_run.data_dir.run / "sockets").read_text().splitlines()[0]
     with SupervisorProcess("databases", data_dir, clean_env) as second_run:
         assert run_sql(second_run.startup_info["DATABASE_OWNER_URL"], "select note from notes") == "kept"
         assert redis.Redis.from_url(second_run.startup_info["REDIS_URL"]).get("note") == b"kept"
@@ -95,9 +95,9 @@ def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[
 
 
 def test_killed_postgres_is_restarted(supervisor: SupervisorProcess) -> None:
-    old_pid = wait_for_pid(supervisor.places, "postgres")
+    old_pid = wait_for_pid(supervisor.data_dir, "postgres")
     os.kill(old_pid, signal.SIGKILL)
-    eventually(lambda: wait_for_pid(supervisor.places, "postgres") != old_pid)
+    eventually(lambda: wait_for_pid(supervisor.data_dir, "postgres") != old_pid)
 
     def answers() -> bool:
         try:

@@ -90,13 +90,13 @@ def test_legacy_pid_file_with_unknown_owner_is_ignored(data_paths: DataDir, slee
 @pytest.mark.skipif(sys.platform != "linux", reason="copies a live directory as GNU cp does")
 def test_command_on_copy_does_not_affect_running_original(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("databases", data_dir, clean_env) as original:
-        pids = {name: wait_for_pid(original.places, name) for name in ("postgres", "valkey")}
-        copy = copy_data_directory(original.places)
+        pids = {name: wait_for_pid(original.data_dir, name) for name in ("postgres", "valkey")}
+        copy = copy_data_directory(original.data_dir)
         try:
             command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.root), "showmigrations", "auth"]
             result = subprocess.run(command, env=clean_env, capture_output=True, text=True)
             assert result.returncode == 0, result.stdout + result.stderr
-            assert {name: wait_for_pid(original.places, name) for name in pids} == pids
+            assert {name: wait_for_pid(original.data_dir, name) for name in pids} == pids
             with psycopg.connect(original.startup_info["DATABASE_URL"]) as connection:
                 assert connection.execute("select 1").fetchone() == (1,)
             assert redis.Redis.from_url(original.startup_info["REDIS_URL"]).ping()
@@ -106,8 +106,8 @@ def test_command_on_copy_does_not_affect_running_original(data_dir: Path, clean_
 
 def test_postgres_restarts_after_socket_directory_is_deleted(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("databases", data_dir, clean_env) as supervisor:
-        old_pid = wait_for_pid(supervisor.places, "postgres")
-        shutil.rmtree((supervisor.places.run / "sockets").read_text().splitlines()[0])
+        old_pid = wait_for_pid(supervisor.data_dir, "postgres")
+        shutil.rmtree((supervisor.data_dir.run / "sockets").read_text().splitlines()[0])
         processes.send_signal(old_pid, signal.SIGKILL)
 
         def is_reachable() -> bool:

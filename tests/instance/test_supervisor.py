@@ -27,44 +27,44 @@ def has_started(data_paths: DataDir, name: str) -> bool:
 def test_children_stop_in_order_and_none_remain(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
-            eventually(lambda name=name: has_started(supervisor.places, name))
-        pids = [wait_for_pid(supervisor.places, name) for name in CHILD_NAMES]
+            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+        pids = [wait_for_pid(supervisor.data_dir, name) for name in CHILD_NAMES]
         supervisor.stop(signal.SIGINT)
     stop_order = (data_dir / "ended").read_text().split()
     assert set(stop_order[:2]) == {"worker", "web"}
     assert stop_order[2:] == ["simulators", "valkey", "postgres"]
     assert all(has_exited(pid) for pid in pids)
-    assert list(supervisor.places.run.glob("*.pid")) == []
+    assert list(supervisor.data_dir.run.glob("*.pid")) == []
 
 
 def test_children_ignoring_sigterm_are_killed(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("deaf", data_dir, clean_env) as supervisor:
         for name in ("web", "worker", "simulators"):
-            eventually(lambda name=name: has_started(supervisor.places, name))
-        pids = [wait_for_pid(supervisor.places, name) for name in ("web", "worker", "simulators")]
+            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+        pids = [wait_for_pid(supervisor.data_dir, name) for name in ("web", "worker", "simulators")]
         supervisor.stop()
         assert all(has_exited(pid) for pid in pids)
 
 
 def test_dead_child_is_restarted(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
-        old_pid = wait_for_pid(supervisor.places, "web")
+        old_pid = wait_for_pid(supervisor.data_dir, "web")
         os.kill(old_pid, signal.SIGKILL)
-        eventually(lambda: wait_for_pid(supervisor.places, "web") != old_pid)
-        assert not has_exited(wait_for_pid(supervisor.places, "web"))
+        eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
+        assert not has_exited(wait_for_pid(supervisor.data_dir, "web"))
         assert "web was killed by SIGKILL; it is started again" in supervisor.stderr_path.read_text()
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a disk that is always full")
 def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
-        old_pid, log = wait_for_pid(supervisor.places, "web"), supervisor.places.log / "web.log"
+        old_pid, log = wait_for_pid(supervisor.data_dir, "web"), supervisor.data_dir.log / "web.log"
         log.unlink()
         log.symlink_to("/dev/full")
         os.kill(old_pid, signal.SIGKILL)
         eventually(lambda: "web cannot be started now (No space left on device)" in supervisor.stderr_path.read_text())
         log.unlink()
-        eventually(lambda: wait_for_pid(supervisor.places, "web") != old_pid)
+        eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
 
 
 def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> None:
@@ -85,8 +85,8 @@ def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> Non
 def test_children_do_not_outlive_a_killed_supervisor(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
-            eventually(lambda name=name: has_started(supervisor.places, name))
-        pids = [wait_for_pid(supervisor.places, name) for name in CHILD_NAMES]
+            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+        pids = [wait_for_pid(supervisor.data_dir, name) for name in CHILD_NAMES]
         supervisor.kill()
         for pid in pids:
             eventually(lambda pid=pid: has_exited(pid), description=f"end of {pid}")
@@ -165,15 +165,15 @@ def test_large_log_is_rotated_at_start(data_paths: DataDir) -> None:
 
 def test_large_log_is_rotated_while_process_runs(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
-        web_log = supervisor.places.log / "web.log"
-        eventually(lambda: has_started(supervisor.places, "web"))
-        old_pid = wait_for_pid(supervisor.places, "web")
+        web_log = supervisor.data_dir.log / "web.log"
+        eventually(lambda: has_started(supervisor.data_dir, "web"))
+        old_pid = wait_for_pid(supervisor.data_dir, "web")
         with web_log.open("ab") as log:
             log.write(b"x" * (MAX_LOG_BYTES + 1))
             log.flush()
-            os.kill(wait_for_pid(supervisor.places, "worker"), signal.SIGKILL)  # wakes the supervisor
+            os.kill(wait_for_pid(supervisor.data_dir, "worker"), signal.SIGKILL)  # wakes the supervisor
             eventually(lambda: web_log.stat().st_size == 0)
             log.write(b"more\n")
         assert web_log.read_text() == "more\n"
         assert web_log.with_suffix(".log.1").stat().st_size > MAX_LOG_BYTES
-        assert wait_for_pid(supervisor.places, "web") == old_pid
+        assert wait_for_pid(supervisor.data_dir, "web") == old_pid

@@ -52,7 +52,7 @@ def test_commands_import_nothing_inside_a_transaction(
         env = {
             **os.environ,
             **{name: driven.startup_info[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
-            "PATH": DatabaseServers(driven.places, {}).build_search_path(),
+            "PATH": DatabaseServers(driven.data_dir, {}).build_search_path(),
             "PORTAL_DATA_DIR": str(data_dir),
             "PORTAL_MODE": "demo",
             "PORTAL_SIMULATORS_URL": f"http://127.0.0.1:{simulators.port}",

@@ -40,7 +40,7 @@ class SupervisorProcess:
     """A supervisor in a subprocess, running a scenario from `driver.py`."""
 
     def __init__(self, scenario: str, data: Path, env: dict[str, str]) -> None:
-        self.places = DataDir(data)
+        self.data_dir = DataDir(data)
         self.stderr_path = data.parent / "driver-errors.txt"
         with self.stderr_path.open("w") as errors:
             self.process = subprocess.Popen(

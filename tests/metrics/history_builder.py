@@ -74,9 +74,11 @@ class HistoryBuilder:
             expires_at=datetime(2026, 1, 1, 1, tzinfo=UTC),
         )
 
-    def incident(self, at: datetime, noticed: float = 2, lasted: float | None = 12, **overrides: Any) -> Incident:
-        """Create an incident declared at `at`, `noticed` minutes after it started."""
-        started_at = at - timedelta(minutes=noticed)
+    def incident(
+        self, timestamp: datetime, noticed: float = 2, lasted: float | None = 12, **overrides: Any
+    ) -> Incident:
+        """Create an incident declared at `timestamp`, `noticed` minutes after it started."""
+        started_at = timestamp - timedelta(minutes=noticed)
         resolved = started_at + timedelta(minutes=lasted) if lasted is not None else None
         new_incident = Incident.objects.create(
             organisation=self.organisation,
@@ -89,8 +91,8 @@ class HistoryBuilder:
             state="resolved" if resolved else "investigating",
             resolved_at=resolved,
         )
-        Incident.objects.filter(pk=new_incident.pk).update(declared_at=at)
-        new_incident.declared_at = at
+        Incident.objects.filter(pk=new_incident.pk).update(declared_at=timestamp)
+        new_incident.declared_at = timestamp
         return new_incident
 
     def rollback(
@@ -100,7 +102,7 @@ class HistoryBuilder:
         took: float | None = 4,
         state: str = "succeeded",
         playbook: str = "back-again",
-        question: Question | None = None,
+        approval_request: Question | None = None,
     ) -> Rollback:
         """Create a rollback approved `decided` minutes after the incident was declared."""
         approved_at = incident.declared_at + timedelta(minutes=decided)
@@ -116,7 +118,7 @@ class HistoryBuilder:
             requester=self.requester,
             plan=self.plan,
             plan_hash=HASH,
-            question=question or self.question,
+            question=approval_request or self.question,
             proposed_at=incident.declared_at,
             approved_at=approved_at,
             first_call_at=approved_at,

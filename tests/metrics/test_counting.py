@@ -112,7 +112,7 @@ def test_losses_and_affected_users_are_counted(history):
     for share in (5.0, 20.0, 80.0):
         incident = history.incident(MAY)
         type(incident).objects.filter(pk=incident.pk).update(affected_users_percent=share)
-    history.rollback(incident, question=history.create_approval("Orders since noon are gone."))
+    history.rollback(incident, approval_request=history.create_approval("Orders since noon are gone."))
     history.rollback(history.incident(MAY))
     metrics = {metric.metric.name: metric for metric in build_report(build_filter(history)).overall}
     assert (metrics["loss"].value, metrics["loss"].state, metrics["affected"].value) == (50, "missed", 20)

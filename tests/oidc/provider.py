@@ -178,8 +178,8 @@ def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
             tokens = provider.exchange(form) if form.get("grant_type") == "authorization_code" else None
             self.answer(200 if tokens else 400, tokens or {"error": "invalid_grant"})
 
-        def answer(self, status: int, said: dict[str, Any]) -> None:
-            body = json.dumps(said).encode()
+        def answer(self, status: int, response_body: dict[str, Any]) -> None:
+            body = json.dumps(response_body).encode()
             self.send_response(status)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(body)))

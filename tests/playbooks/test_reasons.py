@@ -47,13 +47,13 @@ def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None
 
 def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae: Person) -> None:
     initial_reasons = Justifications({"nobody_agrees": "It only looks."}, "A template.")
-    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", said=initial_reasons)
+    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", justifications=initial_reasons)
     second_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK)
-    lifecycle.publish(second_draft, by=rae, comment="Two.", said=Justifications())
+    lifecycle.publish(second_draft, by=rae, comment="Two.", justifications=Justifications())
     assert [reason for _, reason, _ in get_reasons(second_draft)] == ["It only looks.", "A template."]
     third_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK.replace("<time>", "<noon or so>"))
     with pytest.raises(JustificationsMissingError) as exc_info:
-        lifecycle.publish(third_draft, by=rae, comment="Three.", said=Justifications())
+        lifecycle.publish(third_draft, by=rae, comment="Three.", justifications=Justifications())
     assert [finding["code"] for finding in exc_info.value.extra["findings"]] == ["looks_unresolved"]
     third_draft.refresh_from_db()
     assert third_draft.state == "draft"

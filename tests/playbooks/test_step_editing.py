@@ -43,14 +43,14 @@ def test_move_button_reorders_step_and_keeps_focus(playbook: Playbook, rae: Any)
     assert response.headers["Location"] == f"{STEPS_URL}/2/?pressed=down"
     assert get_step_names(playbook)[:2] == [STEP_NAMES[1], STEP_NAMES[0]]
     assert 'aria-label="Move step 2 down" autofocus' in compact_html(client.get(response.headers["Location"]))
-    assert step_actions.move(playbook, 2, "99", by=rae, seen=get_steps_digest(playbook)) == len(STEP_NAMES)
+    assert step_actions.move(playbook, 2, "99", by=rae, expected_digest=get_steps_digest(playbook)) == len(STEP_NAMES)
 
 
 def test_stale_digest_does_not_overwrite_concurrent_change(playbook: Playbook, rae: Any, ada: Any) -> None:
     stale_digest = get_steps_digest(playbook)
-    step_actions.move(playbook, 1, "down", by=ada, seen=stale_digest)
+    step_actions.move(playbook, 1, "down", by=ada, expected_digest=stale_digest)
     with pytest.raises(ApplicationError, match="Somebody changed the steps meanwhile"):
-        step_actions.remove(playbook, 1, by=rae, seen=stale_digest)
+        step_actions.remove(playbook, 1, by=rae, expected_digest=stale_digest)
     response = browser_for(rae).post(f"{STEPS_URL}/1/removal/", {"seen": stale_digest}, follow=True)
     assert "nothing was changed" in response.content.decode()
     assert len(get_step_names(playbook)) == len(STEP_NAMES)
@@ -68,15 +68,15 @@ def test_removed_step_can_be_restored(playbook: Playbook, rae: Any) -> None:
 
 def test_duplicated_step_gets_unique_name(playbook: Playbook, rae: Any) -> None:
     for _ in range(2):
-        step_actions.duplicate(playbook, 1, by=rae, seen=get_steps_digest(playbook))
+        step_actions.duplicate(playbook, 1, by=rae, expected_digest=get_steps_digest(playbook))
     assert get_step_names(playbook)[:3] == [STEP_NAMES[0], f"{STEP_NAMES[0]}, again 2", f"{STEP_NAMES[0]}, again"]
 
 
 def test_every_offered_step_can_be_added(playbook: Playbook, rae: Any) -> None:
     for _, choices in list_step_choices(playbook.organisation_id):
         for step_type, _ in choices:
-            step_actions.add(playbook, step_type, by=rae, seen=get_steps_digest(playbook))
-    step_actions.add(playbook, "use:cache.delete_prefix", by=rae, seen=get_steps_digest(playbook))
+            step_actions.add(playbook, step_type, by=rae, expected_digest=get_steps_digest(playbook))
+    step_actions.add(playbook, "use:cache.delete_prefix", by=rae, expected_digest=get_steps_digest(playbook))
     assert parse(get_draft_text(playbook)).steps[-1].parameters  # copied from a built-in playbook
     for step_type in ("", "use:nothing.here", "ask:x"):
         with pytest.raises(InvalidInputError):
@@ -85,8 +85,8 @@ def test_every_offered_step_can_be_added(playbook: Playbook, rae: Any) -> None:
 
 def test_removing_last_step_or_moving_unknown_step_fails(playbook: Playbook, rae: Any) -> None:
     while len(get_step_names(playbook)) > 1:
-        step_actions.remove(playbook, 1, by=rae, seen=get_steps_digest(playbook))
+        step_actions.remove(playbook, 1, by=rae, expected_digest=get_steps_digest(playbook))
     with pytest.raises(ApplicationError, match="at least one step"):
-        step_actions.remove(playbook, 1, by=rae, seen=get_steps_digest(playbook))
+        step_actions.remove(playbook, 1, by=rae, expected_digest=get_steps_digest(playbook))
     with pytest.raises(NotFoundError):
-        step_actions.move(playbook, 7, "up", by=rae, seen=get_steps_digest(playbook))
+        step_actions.move(playbook, 7, "up", by=rae, expected_digest=get_steps_digest(playbook))

@@ -105,7 +105,7 @@ def test_form_follows_concurrently_moved_step(mavericks, rae, ada):
     playbook = RevisionFactory(organisation=mavericks, published=True).playbook
     client = browser_for(rae)
     form = build_post_data(client.get(f"{PLAYBOOK_URL}/draft/steps/3/").context["form"], **{"with-prefix": "link:"})
-    step_actions.move(playbook, 3, "up", by=ada, seen=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
+    step_actions.move(playbook, 3, "up", by=ada, expected_digest=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
     conflict = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form)
     assert conflict.status_code == 409
     assert conflict.context["position"] == 2
@@ -119,7 +119,7 @@ def test_form_for_removed_step_does_not_overwrite_another(mavericks, rae, ada):
     playbook = RevisionFactory(organisation=mavericks, published=True).playbook
     client = browser_for(rae)
     form = build_post_data(client.get(f"{PLAYBOOK_URL}/draft/steps/3/").context["form"], **{"with-prefix": "link:"})
-    step_actions.remove(playbook, 3, by=ada, seen=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
+    step_actions.remove(playbook, 3, by=ada, expected_digest=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
     conflict = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form)
     assert conflict.status_code == 409
     assert "removed or renamed the step “Clear cached share links”" in conflict.content.decode()

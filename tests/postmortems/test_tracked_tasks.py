@@ -119,13 +119,13 @@ def test_polling_detects_closed_issue(slug, task, provider_simulators):
 def test_reopened_task_ignores_earlier_tracker_close(slug, task, ian, provider_simulators):
     closed_at = database_now()
     close_kwargs = {"result": "done", "source": "Tracker", "status": "Done", "url": ""}
-    assert checklists.close_from_tracker(task, at=closed_at, **close_kwargs)
+    assert checklists.close_from_tracker(task, closed_at=closed_at, **close_kwargs)
     checklists.set_item_result(task, by=ian, result="undone")
-    assert not checklists.close_from_tracker(task, at=closed_at, **close_kwargs)
-    assert not checklists.close_from_tracker(task, at=None, **close_kwargs)
+    assert not checklists.close_from_tracker(task, closed_at=closed_at, **close_kwargs)
+    assert not checklists.close_from_tracker(task, closed_at=None, **close_kwargs)
     task.refresh_from_db()
     assert task.state == "open"
-    assert checklists.close_from_tracker(task, at=database_now() + timedelta(seconds=1), **close_kwargs), (
+    assert checklists.close_from_tracker(task, closed_at=database_now() + timedelta(seconds=1), **close_kwargs), (
         "closed there again"
     )
 
@@ -139,6 +139,6 @@ def test_webhook_for_unrelated_issue_is_ignored(task, slug):
         payload["issue"]["key"] = "MOT-999"
     else:
         payload["data"]["identifier"] = "MOT-999"
-    tracked_tasks.handle_webhook(None, connection=connection, told=payload)
+    tracked_tasks.handle_webhook(None, connection=connection, payload=payload)
     task.refresh_from_db()
     assert task.state == "open"

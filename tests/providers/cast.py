@@ -11,8 +11,8 @@ from rollback_portal.sdk.contract import ActionCall
 class ActionCase:
     """A typical call of an action. `changes` is the number of mutating requests that one apply makes.
 
-    `deeds` lists simulator commands to run first, as (name, params). If an apply makes several requests, `last` is part
-    of the path of the one that makes the effect visible.
+    `setup_actions` lists simulator commands to run first, as (name, params). If an apply makes several requests,
+    `last` is part of the path of the one that makes the effect visible.
     """
 
     slug: str
@@ -21,7 +21,7 @@ class ActionCase:
     observable: bool = True
     waits: float = 0.0  # simulator seconds until the effect is visible
     credentials: dict[str, Any] = field(default_factory=dict)
-    deeds: tuple[tuple[str, dict[str, Any]], ...] = ()
+    setup_actions: tuple[tuple[str, dict[str, Any]], ...] = ()
     last: str = ""
     run: str = ""  # run name, if an earlier step of that run created something
 
@@ -70,10 +70,10 @@ ACTION_CASES = (
         ActionCall("maintenance_off", {}),
         changes=2,
         last="routes/versions",
-        deeds=(("add_rule", {"project": "prj_portal", "rule": VERCEL_RULE}),),
+        setup_actions=(("add_rule", {"project": "prj_portal", "rule": VERCEL_RULE}),),
     ),
     ActionCase("vercel", ActionCall("pause", {})),
-    ActionCase("vercel", ActionCall("unpause", {}), deeds=(("pause", {"project": "prj_portal"}),)),
+    ActionCase("vercel", ActionCall("unpause", {}), setup_actions=(("pause", {"project": "prj_portal"}),)),
     ActionCase("vercel", ActionCall("build", {"branch": "main"}), waits=30),
     ActionCase("vercel", ActionCall("hold_releases", {})),
     ActionCase(
@@ -81,7 +81,7 @@ ACTION_CASES = (
         ActionCall("promote_build", {}),
         waits=30,
         run="run-1",
-        deeds=(
+        setup_actions=(
             ("configure", {"project": "prj_portal", "autoAssignCustomDomains": False}),
             ("push", {"project": "prj_portal", "version": "v2.31.0", "meta": {"rollbackPortalRun": "run-1"}}),
         ),
@@ -89,22 +89,22 @@ ACTION_CASES = (
     ActionCase(
         "vercel",
         ActionCall("cut_off_pages", {"deployment": "dpl_7Qm2xVtR"}),
-        deeds=(("configure", {"project": "prj_portal", "skewProtectionMaxAge": 43200}),),
+        setup_actions=(("configure", {"project": "prj_portal", "skewProtectionMaxAge": 43200}),),
     ),
-    ActionCase("vercel", ActionCall("stop_rolling_release", {}), waits=30, deeds=ROLLING_RELEASE_SETUP),
-    ActionCase("vercel", ActionCall("continue_rolling_release", {"percent": 50}), deeds=ROLLING_RELEASE_SETUP),
+    ActionCase("vercel", ActionCall("stop_rolling_release", {}), waits=30, setup_actions=ROLLING_RELEASE_SETUP),
+    ActionCase("vercel", ActionCall("continue_rolling_release", {"percent": 50}), setup_actions=ROLLING_RELEASE_SETUP),
     ActionCase(
         "vercel",
         ActionCall("finish_rolling_release", {"deployment": "dpl_5Bn1mXcD"}),
         waits=30,
-        deeds=ROLLING_RELEASE_SETUP,
+        setup_actions=ROLLING_RELEASE_SETUP,
     ),
     ActionCase("launchdarkly", ActionCall("flags_off", {"flags": ["new-share-links"]}, part="new-share-links")),
     ActionCase("launchdarkly", ActionCall("flags_on", {"flags": ["milestone-drag"]}, part="milestone-drag")),
     ActionCase(
         "launchdarkly",
         ActionCall("restore_targeting", {"flag": "new-share-links", "version": 7}),
-        deeds=(("switch", ROLLED_OUT),),
+        setup_actions=(("switch", ROLLED_OUT),),
     ),
     ActionCase("upstash", ActionCall("delete_prefix", {"prefix": "milestone:"})),
     ActionCase("upstash", ActionCall("flush", {})),
@@ -161,7 +161,7 @@ ACTION_CASES = (
         "convex", ActionCall("import_snapshot", {"snapshot": "1772330400000000000"}), observable=False, waits=30
     ),
     ActionCase("convex", ActionCall("pause", {})),
-    ActionCase("convex", ActionCall("unpause", {}), deeds=(("pause", {"organisation": "derrimut"}),)),
+    ActionCase("convex", ActionCall("unpause", {}), setup_actions=(("pause", {"organisation": "derrimut"}),)),
     ActionCase(
         "http",
         ActionCall(
@@ -212,7 +212,9 @@ ACTION_CASES = (
         "neon",
         ActionCall("restore_snapshot", {"snapshot": "nightly"}),
         waits=15,
-        deeds=(("snapshot", {**MAVERICKS, "name": "nightly", "seconds_ago": 60, "branch": "main-from-rp-marker-1"}),),
+        setup_actions=(
+            ("snapshot", {**MAVERICKS, "name": "nightly", "seconds_ago": 60, "branch": "main-from-rp-marker-1"}),
+        ),
     ),
     ActionCase("neon", ActionCall("preview_restore", {"name": "preview-again", "lsn": "2/F49F000"}), waits=15),
     ActionCase("neon", ActionCall("delete_preview", {"name": "preview-share-links"}), waits=15),
@@ -235,11 +237,13 @@ ACTION_CASES = (
     ActionCase(
         "github",
         ActionCall("open_pull_request", {"branch": "hotfix/PP-9", "title": "Hotfix"}),
-        deeds=(("branch", HOTFIX),),
+        setup_actions=(("branch", HOTFIX),),
     ),
-    ActionCase("github", ActionCall("merge_pull_request", {"branch": "hotfix/PP-9"}), deeds=(("propose", HOTFIX),)),
+    ActionCase(
+        "github", ActionCall("merge_pull_request", {"branch": "hotfix/PP-9"}), setup_actions=(("propose", HOTFIX),)
+    ),
     ActionCase("github", ActionCall("keep_branch", {})),
-    ActionCase("github", ActionCall("reset_branch", {"commit": "4be02aa"}), deeds=(("branch", BACKUP_BRANCH),)),
+    ActionCase("github", ActionCall("reset_branch", {"commit": "4be02aa"}), setup_actions=(("branch", BACKUP_BRANCH),)),
     ActionCase(
         "github",
         ActionCall("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4"}}),
@@ -248,7 +252,7 @@ ACTION_CASES = (
     ActionCase("github", ActionCall("dispatch_unmarked", {"workflow": "nightly.yml"}), waits=90),
     ActionCase("github", ActionCall("deployment_status", {"environment": "production", "state": "inactive"})),
     ActionCase("github", ActionCall("freeze", {})),
-    ActionCase("github", ActionCall("lift_freeze", {}), deeds=(("freeze", FREEZE),)),
+    ActionCase("github", ActionCall("lift_freeze", {}), setup_actions=(("freeze", FREEZE),)),
     ActionCase(
         "github",
         ActionCall("create_issue", {"title": "Share links fail", "priority": "urgent", "labels": ["incident"]}),
@@ -262,13 +266,17 @@ ACTION_CASES = (
     ActionCase(
         "gitlab",
         ActionCall("open_pull_request", {"branch": "hotfix/PP-9", "title": "Hotfix"}),
-        deeds=(("branch", GITLAB_HOTFIX),),
+        setup_actions=(("branch", GITLAB_HOTFIX),),
     ),
     ActionCase(
-        "gitlab", ActionCall("merge_pull_request", {"branch": "hotfix/PP-9"}), deeds=(("propose", GITLAB_HOTFIX),)
+        "gitlab",
+        ActionCall("merge_pull_request", {"branch": "hotfix/PP-9"}),
+        setup_actions=(("propose", GITLAB_HOTFIX),),
     ),
     ActionCase("gitlab", ActionCall("keep_branch", {})),
-    ActionCase("gitlab", ActionCall("reset_branch", {"commit": "4be02aa"}), deeds=(("branch", GITLAB_BACKUP_BRANCH),)),
+    ActionCase(
+        "gitlab", ActionCall("reset_branch", {"commit": "4be02aa"}), setup_actions=(("branch", GITLAB_BACKUP_BRANCH),)
+    ),
     ActionCase(
         "gitlab",
         ActionCall("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4"}}),
@@ -278,13 +286,13 @@ ACTION_CASES = (
     ActionCase(
         "gitlab",
         ActionCall("deployment_status", {"environment": "preview", "state": "success"}),
-        deeds=(("deploy", {"project": GITLAB_PROJECT, "environment": "preview"}),),
+        setup_actions=(("deploy", {"project": GITLAB_PROJECT, "environment": "preview"}),),
     ),
     ActionCase(
         "gitlab", ActionCall("roll_back_environment", {"environment": "production", "commit": "4be02aa"}), waits=90
     ),
     ActionCase("gitlab", ActionCall("freeze", {})),
-    ActionCase("gitlab", ActionCall("lift_freeze", {}), deeds=(("freeze", GITLAB_FREEZE),)),
+    ActionCase("gitlab", ActionCall("lift_freeze", {}), setup_actions=(("freeze", GITLAB_FREEZE),)),
     ActionCase(
         "jira", ActionCall("create_issue", {"title": "Share links fail", "priority": "urgent", "labels": ["incident"]})
     ),
@@ -345,7 +353,7 @@ CASES_WITH_PREPARATION = (
         "neon",
         ActionCall("restore_snapshot", {"snapshot": "nightly"}),
         waits=15,
-        deeds=(("snapshot", {**MAVERICKS, "name": "nightly", "seconds_ago": 60}),),
+        setup_actions=(("snapshot", {**MAVERICKS, "name": "nightly", "seconds_ago": 60}),),
     ),
 )
 EMPTY_RESPONSE_ACTIONS = {("vercel", action) for action in ("rollback", "promote", "pause", "unpause")}  # status only
@@ -356,7 +364,7 @@ def _preference_key(case: ActionCase) -> tuple[bool, ...]:
         not case.observable,
         (case.slug, case.call.action) in EMPTY_RESPONSE_ACTIONS,
         case.changes > 1,
-        bool(case.deeds),
+        bool(case.setup_actions),
     )
 
 

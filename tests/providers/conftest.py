@@ -60,8 +60,12 @@ def connect(simulators: Simulators, allow_loopback: None) -> Connect:
 
 @pytest.fixture
 def check_against_spec(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Validate the exchanges of the test's `use` or `ask` against the provider's API spec excerpt, if any."""
-    slug = next(operation.slug for name, operation in request.node.callspec.params.items() if name in ("use", "ask"))
+    """Validate the exchanges of the test's action or check case against the provider's API spec excerpt, if any."""
+    slug = next(
+        operation.slug
+        for name, operation in request.node.callspec.params.items()
+        if name in ("action_case", "check_case")
+    )
     exchanges: list[Exchange] = []
     with record_exchanges(exchanges):
         yield
@@ -80,7 +84,7 @@ def no_retry_backoff() -> Iterator[None]:
 
 
 @pytest.fixture
-def sending() -> AttemptContext:
+def attempt_context() -> AttemptContext:
     """Return the context of a first attempt."""
     return AttemptContext(
         "idem-1",
@@ -93,9 +97,9 @@ def sending() -> AttemptContext:
 
 
 @pytest.fixture
-def second_attempt(sending: AttemptContext) -> AttemptContext:
+def second_attempt(attempt_context: AttemptContext) -> AttemptContext:
     """Return the context of a second attempt at the same step."""
-    return replace(sending, attempt_id="attempt-2")
+    return replace(attempt_context, attempt_id="attempt-2")
 
 
 @pytest.fixture

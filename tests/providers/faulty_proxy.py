@@ -102,8 +102,8 @@ class UpstreamResponse:
         )
 
 
-def _drip_response(port: int, seen: RawRequest, client_socket: socket.socket) -> None:
-    response = UpstreamResponse(port, seen)
+def _drip_response(port: int, request: RawRequest, client_socket: socket.socket) -> None:
+    response = UpstreamResponse(port, request)
     client_socket.sendall(
         f"HTTP/1.1 {response.status} OK\r\nContent-Length: {len(response.body) + 100}\r\n\r\n".encode()
     )
@@ -112,8 +112,8 @@ def _drip_response(port: int, seen: RawRequest, client_socket: socket.socket) ->
         time.sleep(0.05)  # the fault: each byte arrives in time, the full body never does
 
 
-def _truncate_response(port: int, seen: RawRequest, client_socket: socket.socket) -> None:
-    response = UpstreamResponse(port, seen)
+def _truncate_response(port: int, request: RawRequest, client_socket: socket.socket) -> None:
+    response = UpstreamResponse(port, request)
     response.send(client_socket, response.body[: len(response.body) // 2], content_length=str(len(response.body) + 1))
     client_socket.close()
 
@@ -121,27 +121,27 @@ def _truncate_response(port: int, seen: RawRequest, client_socket: socket.socket
 # Fault name -> (injector, whether the request still reaches the simulator).
 FAULTS: dict[str, tuple[Callable[[int, RawRequest, socket.socket], None], bool]] = {
     "bad gateway": (
-        lambda port, seen, client_socket: respond_with(502, BAD_GATEWAY_PAGE, {"Content-Type": "text/html"})(
-            seen, client_socket
+        lambda port, request, client_socket: respond_with(502, BAD_GATEWAY_PAGE, {"Content-Type": "text/html"})(
+            request, client_socket
         ),
         False,
     ),
     "redirect inwards": (
-        lambda port, seen, client_socket: respond_with(307, b"", {"Location": f"http://127.0.0.1:{port}/_control/"})(
-            seen, client_socket
+        lambda port, request, client_socket: respond_with(307, b"", {"Location": f"http://127.0.0.1:{port}/_control/"})(
+            request, client_socket
         ),
         False,
     ),
     "cut": (_truncate_response, True),
     "a page instead": (
-        lambda port, seen, client_socket: UpstreamResponse(port, seen).send(
+        lambda port, request, client_socket: UpstreamResponse(port, request).send(
             client_socket, BAD_GATEWAY_PAGE, content_type="text/html"
         ),
         True,
     ),
     "drip": (_drip_response, True),
     "endless": (
-        lambda port, seen, client_socket: UpstreamResponse(port, seen).send(
+        lambda port, request, client_socket: UpstreamResponse(port, request).send(
             client_socket, b" " * (MAX_RESPONSE_BYTES + 1)
         ),
         True,
@@ -154,11 +154,11 @@ def build_proxy(
 ) -> Responder:
     """Return a responder that forwards to the simulators, injecting the fault where `should_fail` matches."""
 
-    def respond(seen: RawRequest, client_socket: socket.socket) -> None:
-        if should_fail(seen):
-            inject_fault(port, seen, client_socket)
+    def respond(request: RawRequest, client_socket: socket.socket) -> None:
+        if should_fail(request):
+            inject_fault(port, request, client_socket)
         else:
-            UpstreamResponse(port, seen).send(client_socket)
+            UpstreamResponse(port, request).send(client_socket)
 
     return respond
 
@@ -166,9 +166,9 @@ def build_proxy(
 def rate_limit_fault(slug: str) -> Callable[[int, RawRequest, socket.socket], None]:
     """Return a fault injector that sends the provider's rate limit response."""
     status, headers, body = build_rate_limit_response(slug)
-    return lambda port, seen, client_socket: respond_with(
+    return lambda port, request, client_socket: respond_with(
         status, json.dumps(body).encode(), {"Content-Type": "application/json", **headers}
-    )(seen, client_socket)
+    )(request, client_socket)
 
 
 __all__ = ["FAULTS", "RawServer", "build_proxy", "is_mutating_request", "rate_limit_fault"]

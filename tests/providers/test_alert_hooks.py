@@ -212,11 +212,11 @@ def test_preflight_fails_on_unexpected_response(slug: str, body: Any, serve: Ser
 
 
 @each_receiver
-def test_receiver_has_no_actions_or_checks(slug: str, sending: AttemptContext) -> None:
+def test_receiver_has_no_actions_or_checks(slug: str, attempt_context: AttemptContext) -> None:
     receiver: Provider = get_provider(slug)
     assert (receiver.actions, receiver.checks) == ((), ())
     call = ActionCall("silence", {})
-    assert receiver.apply(ConnectionConfig("", {}, {}), call, sending).kind is OutcomeKind.REJECTED
+    assert receiver.apply(ConnectionConfig("", {}, {}), call, attempt_context).kind is OutcomeKind.REJECTED
     assert receiver.observe(ConnectionConfig("", {}, {}), call).seen is ObservedState.UNREADABLE
 
 

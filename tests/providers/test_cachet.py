@@ -39,14 +39,14 @@ def get_page_state(simulators: Simulators) -> dict[str, Any]:
 
 
 def test_created_incident_is_public_and_has_hidden_marker(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     overrides = {
         "status": "identified",
         "components": {"API": "major_outage", "1": "degraded_performance"},
         "notify": False,
     }
-    outcome = CACHET.apply(access, replace(CREATE, parameters={**CREATE.parameters, **overrides}), sending)
+    outcome = CACHET.apply(access, replace(CREATE, parameters={**CREATE.parameters, **overrides}), attempt_context)
     assert (outcome.kind, outcome.evidence) == (OutcomeKind.SUCCEEDED, {"id": "2"})
     created_incident = get_page_state(simulators)["incidents"]["2"]
     assert (created_incident["status"], created_incident["visible"], created_incident["components"]) == (
@@ -59,20 +59,20 @@ def test_created_incident_is_public_and_has_hidden_marker(
 
 
 def test_incident_is_found_after_lost_response(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.inject_fault("reset_after", slug="cachet")
-    assert CACHET.apply(access, CREATE, sending).kind is OutcomeKind.AMBIGUOUS
-    assert CACHET.observe(access, CREATE, sending).seen is ObservedState.DESIRED
-    assert CACHET.observe(access, CREATE, replace(sending, marker="rp-marker")).seen is ObservedState.OTHER
+    assert CACHET.apply(access, CREATE, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    assert CACHET.observe(access, CREATE, attempt_context).seen is ObservedState.DESIRED
+    assert CACHET.observe(access, CREATE, replace(attempt_context, marker="rp-marker")).seen is ObservedState.OTHER
 
 
 def test_same_text_from_two_steps_creates_two_updates(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     """A periodic update must not be mistaken for an earlier one with the same text."""
-    second_attempt = replace(sending, marker="rp-marker-2")
-    assert CACHET.apply(access, UPDATE, sending).kind is OutcomeKind.SUCCEEDED
+    second_attempt = replace(attempt_context, marker="rp-marker-2")
+    assert CACHET.apply(access, UPDATE, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert CACHET.observe(access, UPDATE, second_attempt).seen is ObservedState.OTHER
     assert CACHET.apply(access, UPDATE, second_attempt).kind is OutcomeKind.SUCCEEDED
     updates = get_page_state(simulators)["incidents"]["1"]["updates"]
@@ -81,15 +81,17 @@ def test_same_text_from_two_steps_creates_two_updates(
 
 
 def test_update_without_status_keeps_current_status(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
-    CACHET.apply(access, UPDATE, sending)
-    CACHET.apply(access, ActionCall("update", {"incident": "1", "body": "Still."}), replace(sending, marker="m2"))
+    CACHET.apply(access, UPDATE, attempt_context)
+    CACHET.apply(
+        access, ActionCall("update", {"incident": "1", "body": "Still."}), replace(attempt_context, marker="m2")
+    )
     assert get_page_state(simulators)["incidents"]["1"]["status"] == 3
 
 
 def test_resolve_is_observed_and_verified(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     before = CACHET.observe(access, RESOLVE)
     assert (before.seen, before.identity, before.summary) == (
@@ -97,23 +99,25 @@ def test_resolve_is_observed_and_verified(
         {"resolved": "no"},
         "“Digests are late” is investigating.",
     )
-    assert CACHET.apply(access, RESOLVE, sending).kind is OutcomeKind.SUCCEEDED
+    assert CACHET.apply(access, RESOLVE, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert get_page_state(simulators)["incidents"]["1"]["status"] == 4
-    assert CACHET.verify(access, RESOLVE, sending).proof is VerificationStatus.SATISFIED
+    assert CACHET.verify(access, RESOLVE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
-def test_incident_created_by_earlier_step_is_not_drift(access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_incident_created_by_earlier_step_is_not_drift(
+    access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     call = ActionCall("resolve", {"incident": "Share links fail", "body": "Over."})
     planned = CACHET.observe(access, call)
-    CACHET.apply(access, CREATE, sending)
-    assert CACHET.observe(access, call, sending).identity == planned.identity
+    CACHET.apply(access, CREATE, attempt_context)
+    assert CACHET.observe(access, call, attempt_context).identity == planned.identity
 
 
 def test_component_status_inverse_restores_previous_status(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     baseline = CACHET.observe(access, COMPONENT)
-    assert CACHET.apply(access, COMPONENT, sending).kind is OutcomeKind.SUCCEEDED
+    assert CACHET.apply(access, COMPONENT, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert get_page_state(simulators)["components"]["3"]["status"] == COMPONENT_STATES["partial_outage"]
     inverse = CACHET.inverse_of(COMPONENT, baseline)
     assert inverse == ActionCall("component_status", {"component": "Share links", "status": "operational"})
@@ -121,43 +125,45 @@ def test_component_status_inverse_restores_previous_status(
 
 
 def test_unknown_or_ambiguous_target_is_rejected(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
-    unknown_incident = CACHET.apply(access, ActionCall("update", {"incident": "Nobody's", "body": "x"}), sending)
+    unknown_incident = CACHET.apply(
+        access, ActionCall("update", {"incident": "Nobody's", "body": "x"}), attempt_context
+    )
     assert (unknown_incident.kind, unknown_incident.needs_operator) == (OutcomeKind.REJECTED, True)
     unknown_component = CACHET.apply(
-        access, ActionCall("component_status", {"component": "Cellar", "status": "unknown"}), sending
+        access, ActionCall("component_status", {"component": "Cellar", "status": "unknown"}), attempt_context
     )
     assert (unknown_component.kind, "“Cellar”" in unknown_component.message) == (OutcomeKind.REJECTED, True)
-    CACHET.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), sending)
-    duplicate_name = CACHET.apply(access, UPDATE, sending)
+    CACHET.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), attempt_context)
+    duplicate_name = CACHET.apply(access, UPDATE, attempt_context)
     assert "Give the incident's id instead" in duplicate_name.message
     assert len(simulators.effects("cachet")) == 1
 
 
 @pytest.mark.parametrize("fault", [{"kind": "status", "status": 503}, {"kind": "reset_before"}])
 def test_failed_lookup_before_write_is_retryable(
-    fault: dict[str, Any], access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    fault: dict[str, Any], access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.inject_fault(slug="cachet", reads=True, times=3, **fault)
-    outcome = CACHET.apply(access, UPDATE, sending)
+    outcome = CACHET.apply(access, UPDATE, attempt_context)
     assert (outcome.kind, outcome.retryable) == (OutcomeKind.NOT_SENT, True)
     assert simulators.journal("cachet") == []
 
 
 def test_rejection_names_missing_token_ability(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.update_settings("cachet", abilities=["incidents.manage"])
-    assert CACHET.apply(access, CREATE, sending).kind is OutcomeKind.SUCCEEDED
-    outcome = CACHET.apply(access, UPDATE, sending)
+    assert CACHET.apply(access, CREATE, attempt_context).kind is OutcomeKind.SUCCEEDED
+    outcome = CACHET.apply(access, UPDATE, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 403)
     assert "incident-updates.manage" in outcome.message
 
 
-def test_rate_limit_honours_retry_after(serve: Serve, sending: AttemptContext) -> None:
+def test_rate_limit_honours_retry_after(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(429, {"message": "Too Many Attempts."}, {"Retry-After": "41"}))
-    outcome = CACHET.apply(ConnectionConfig(server.url, {}, {"token": "1|0123456789"}), CREATE, sending)
+    outcome = CACHET.apply(ConnectionConfig(server.url, {}, {"token": "1|0123456789"}), CREATE, attempt_context)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 41.0)
     assert server.requests[0].target == "/api/incidents"
     assert server.requests[0].headers["authorization"] == "Bearer 1|0123456789"
@@ -168,14 +174,14 @@ def build_incident(number: int, message: str = "x") -> dict[str, Any]:
     return {"id": str(number), "type": "incidents", "attributes": attributes}
 
 
-def test_pagination_continues_while_next_link_exists(serve: Serve, sending: AttemptContext) -> None:
+def test_pagination_continues_while_next_link_exists(serve: Serve, attempt_context: AttemptContext) -> None:
     first_page = respond_with(
         200, {"data": [build_incident(1)], "links": {"next": "https://elsewhere.example/?page=2"}}
     )
     second_page = respond_with(200, {"data": [build_incident(2, f"x{HIDDEN_MARKER}")], "links": {"next": None}})
     server = serve(respond_by_route({"GET /status/api/incidents": respond_in_sequence(first_page, second_page)}))
     access = ConnectionConfig(f"{server.url}/status", {}, {"token": "1|0123456789"})
-    assert CACHET.observe(access, CREATE, sending).seen is ObservedState.DESIRED
+    assert CACHET.observe(access, CREATE, attempt_context).seen is ObservedState.DESIRED
     assert [request.target for request in server.requests] == [
         "/status/api/incidents?page=1&per_page=100",
         "/status/api/incidents?page=2&per_page=100",

@@ -20,11 +20,11 @@ from tests.providers.raw import RawServer
 
 pytestmark = pytest.mark.usefixtures("no_retry_backoff")
 
-every_check = pytest.mark.parametrize("ask", CHECK_CASES, ids=str)
-every_provider = pytest.mark.parametrize("ask", ONE_CHECK_PER_PROVIDER, ids=str)
+every_check = pytest.mark.parametrize("check_case", CHECK_CASES, ids=str)
+every_provider = pytest.mark.parametrize("check_case", ONE_CHECK_PER_PROVIDER, ids=str)
 every_slug = pytest.mark.parametrize("slug", sorted({case.slug for case in CHECK_CASES}))
 every_measurement = pytest.mark.parametrize(
-    "ask",
+    "check_case",
     [case for case in CHECK_CASES if registry.get_provider(case.slug).declared_check(case.call.action).is_metric],
     ids=str,
 )
@@ -33,21 +33,21 @@ READING_STATUSES = {"done", "failed", "unknown"}
 
 
 @pytest.fixture
-def adapter(ask: CheckCase) -> Provider:
+def adapter(check_case: CheckCase) -> Provider:
     """The provider under test."""
-    return registry.get_provider(ask.slug)
+    return registry.get_provider(check_case.slug)
 
 
 @pytest.fixture
-def declared_check(ask: CheckCase, adapter: Provider) -> Check:
+def declared_check(check_case: CheckCase, adapter: Provider) -> Check:
     """The check's declaration."""
-    return adapter.declared_check(ask.call.action)
+    return adapter.declared_check(check_case.call.action)
 
 
 @pytest.fixture
-def access(ask: CheckCase, connect: Connect) -> ConnectionConfig:
+def access(check_case: CheckCase, connect: Connect) -> ConnectionConfig:
     """Connection config for the case's simulator."""
-    return connect(ask.slug, settings=ask.settings, credentials=ask.credentials)
+    return connect(check_case.slug, settings=check_case.settings, credentials=check_case.credentials)
 
 
 def assert_well_formed(result: CheckResult, access: ConnectionConfig, log: list[str]) -> CheckResult:
@@ -72,28 +72,28 @@ def with_parameters(call: ActionCall, **changes: Any) -> ActionCall:
 @pytest.mark.usefixtures("check_against_spec")
 @every_check
 def test_check_returns_expected_result_without_side_effects(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
-    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
-    assert result.holds is ask.holds, result.message
+    result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
+    assert result.holds is check_case.holds, result.message
     assert result.readings
     assert request_was_sent(log)
-    second_result = adapter.examine(access, ask.call)
+    second_result = adapter.examine(access, check_case.call)
     assert second_result.holds == result.holds
     # The time window has advanced slightly.
     assert second_result.value == (result.value and pytest.approx(result.value, rel=0.01))
-    assert simulators.effects(ask.slug) == []
-    assert ask.posts or simulators.journal(ask.slug) == []
+    assert simulators.effects(check_case.slug) == []
+    assert check_case.posts or simulators.journal(check_case.slug) == []
 
 
 @every_provider
 def test_preflight_passes_without_side_effects(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     findings = adapter.check(access)
     assert [finding for finding in findings if finding.level == "error"] == []
     assert findings
-    assert simulators.effects(ask.slug) == []
+    assert simulators.effects(check_case.slug) == []
 
 
 FAULTS: list[dict[str, Any]] = [
@@ -109,17 +109,17 @@ WRONG_SHAPE = {"kind": "error_body"}  # 2xx JSON, which each check parses itself
 
 
 @pytest.mark.parametrize(
-    ("case", "fault"),
+    ("check_case", "fault"),
     [
-        *((case, WRONG_SHAPE) for case in CHECK_CASES),
-        *((case, fault) for case in ONE_CHECK_PER_PROVIDER for fault in FAULTS),
+        *((check_case, WRONG_SHAPE) for check_case in CHECK_CASES),
+        *((check_case, fault) for check_case in ONE_CHECK_PER_PROVIDER for fault in FAULTS),
     ],
     ids=lambda provider: (
         f"{provider['kind']}-{provider.get('status', '')}" if isinstance(provider, dict) else str(provider)
     ),
 )
 def test_unusable_response_never_passes_check(
-    case: CheckCase,
+    check_case: CheckCase,
     fault: dict[str, Any],
     adapter: Provider,
     access: ConnectionConfig,
@@ -127,9 +127,9 @@ def test_unusable_response_never_passes_check(
     forbidden_server: RawServer,
     log: list[str],
 ) -> None:
-    simulators.inject_fault(slug=case.slug, reads=None, times=100, location=forbidden_server.url, **fault)
-    result = assert_well_formed(adapter.examine(access, case.call), access, log)
-    assert result.holds in ((None, False) if case.judges_answers else (None,)), result.message
+    simulators.inject_fault(slug=check_case.slug, reads=None, times=100, location=forbidden_server.url, **fault)
+    result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
+    assert result.holds in ((None, False) if check_case.judges_answers else (None,)), result.message
     assert result.value is None
     assert forbidden_server.requests == [], "where an answer leads to, nobody follows"
 
@@ -147,31 +147,31 @@ def test_preflight_reports_unusable_response(
 
 @every_provider
 def test_connection_reset_is_reported_not_raised(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
-    simulators.inject_fault("reset_before", slug=ask.slug, reads=None, times=100)
-    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
-    assert (result.holds, result.value) in ((None, None), (False if ask.judges_answers else None, None))
+    simulators.inject_fault("reset_before", slug=check_case.slug, reads=None, times=100)
+    result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
+    assert (result.holds, result.value) in ((None, None), (False if check_case.judges_answers else None, None))
     assert [mark for mark, _ in result.readings] != ["done"]
 
 
 @every_provider
 def test_single_connection_reset_is_retried(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    if ask.judges_answers:
+    if check_case.judges_answers:
         pytest.skip("a failure of what it looks at is its answer")
-    simulators.inject_fault("reset_before", slug=ask.slug, reads=None)
-    assert adapter.examine(access, ask.call).holds is ask.holds
+    simulators.inject_fault("reset_before", slug=check_case.slug, reads=None)
+    assert adapter.examine(access, check_case.call).holds is check_case.holds
 
 
 @every_provider
 def test_unreachable_provider_never_passes_check(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, unreachable_url: str, log: list[str]
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, unreachable_url: str, log: list[str]
 ) -> None:
     unreachable_access = replace(access, base_url=unreachable_url)
-    result = assert_well_formed(adapter.examine(unreachable_access, ask.call), access, log)
-    assert result.holds in ((None, False) if ask.judges_answers else (None,))
+    result = assert_well_formed(adapter.examine(unreachable_access, check_case.call), access, log)
+    assert result.holds in ((None, False) if check_case.judges_answers else (None,))
 
 
 @every_slug
@@ -182,7 +182,7 @@ def test_preflight_fails_for_unreachable_provider(slug: str, connect: Connect, u
 
 @every_provider
 def test_disallowed_url_is_never_requested(
-    ask: CheckCase,
+    check_case: CheckCase,
     adapter: Provider,
     access: ConnectionConfig,
     forbidden_server: RawServer,  # has no pooled connection from earlier tests
@@ -190,7 +190,9 @@ def test_disallowed_url_is_never_requested(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    result = assert_well_formed(adapter.examine(replace(access, base_url=forbidden_server.url), ask.call), access, log)
+    result = assert_well_formed(
+        adapter.examine(replace(access, base_url=forbidden_server.url), check_case.call), access, log
+    )
     assert result.holds is not True
     assert forbidden_server.requests == []
     assert "Address not allowed" in result.message
@@ -198,12 +200,12 @@ def test_disallowed_url_is_never_requested(
 
 @every_provider
 def test_secret_echoed_by_provider_is_redacted(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
     secrets_text = " and ".join(extract_secrets(access.credentials))
     body = f'{{"error": {{"message": "bad {secrets_text}"}}, "message": "bad {secrets_text}"}}'
-    simulators.inject_fault("status", slug=ask.slug, reads=None, status=400, body=body, times=100)
-    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
+    simulators.inject_fault("status", slug=check_case.slug, reads=None, status=400, body=body, times=100)
+    result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
     assert result.holds is not True
     messages = "\n".join(finding.message for finding in adapter.check(access))
     assert redact(messages, extract_secrets(access.credentials)) == messages
@@ -211,14 +213,14 @@ def test_secret_echoed_by_provider_is_redacted(
 
 @every_check
 def test_invalid_call_is_rejected_before_any_request(
-    ask: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
+    check_case: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
 ) -> None:
-    invalid_calls = [with_parameters(ask.call, surprise=1), replace(ask.call, action="dance")]
+    invalid_calls = [with_parameters(check_case.call, surprise=1), replace(check_case.call, action="dance")]
     for parameter in declared_check.list_parameters():
         if parameter.required:
-            invalid_calls.append(with_parameters(ask.call, **{parameter.name: None}))
+            invalid_calls.append(with_parameters(check_case.call, **{parameter.name: None}))
         if parameter.kind != "json":
-            invalid_calls.append(with_parameters(ask.call, **{parameter.name: {"not": "this"}}))
+            invalid_calls.append(with_parameters(check_case.call, **{parameter.name: {"not": "this"}}))
     for call in invalid_calls:
         assert adapter.check_problems(call), call
         assert adapter.examine(access, call).holds is None
@@ -227,37 +229,37 @@ def test_invalid_call_is_rejected_before_any_request(
 
 @every_provider
 def test_connection_without_credentials_sends_no_request(
-    ask: CheckCase, adapter: Provider, access: ConnectionConfig, log: list[str]
+    check_case: CheckCase, adapter: Provider, access: ConnectionConfig, log: list[str]
 ) -> None:
     if not any(field.required for field in adapter.credentials):
         pytest.skip("it can be asked without any")
     anonymous_access = replace(access, credentials={})
-    result = adapter.examine(anonymous_access, ask.call)
+    result = adapter.examine(anonymous_access, check_case.call)
     assert (result.holds, request_was_sent(log)) == (None, False)
     assert "error" in {finding.level for finding in adapter.check(anonymous_access)}
 
 
 @every_measurement
-def test_value_is_compared_with_thresholds(ask: CheckCase, adapter: Provider, access: ConnectionConfig) -> None:
-    passing_result = adapter.examine(access, with_parameters(ask.call, above=-HUGE_LIMIT, below=HUGE_LIMIT))
+def test_value_is_compared_with_thresholds(check_case: CheckCase, adapter: Provider, access: ConnectionConfig) -> None:
+    passing_result = adapter.examine(access, with_parameters(check_case.call, above=-HUGE_LIMIT, below=HUGE_LIMIT))
     assert passing_result.value is not None, passing_result.message
     assert passing_result.window_seconds
     assert passing_result.holds is True
     for limits in ({"above": HUGE_LIMIT, "below": None}, {"below": -HUGE_LIMIT, "above": None}):
-        failing_result = adapter.examine(access, with_parameters(ask.call, **limits))
+        failing_result = adapter.examine(access, with_parameters(check_case.call, **limits))
         assert failing_result.holds is False
         assert failing_result.value == pytest.approx(passing_result.value, rel=0.01)  # counters keep growing
 
 
 @every_measurement
 def test_invalid_window_or_missing_threshold_is_rejected(
-    ask: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
+    check_case: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
 ) -> None:
     short_window = declared_check.resolution_seconds / 60 * 0.9
     for call in (
-        with_parameters(ask.call, window_minutes=short_window),
-        with_parameters(ask.call, window_minutes=-5),
-        with_parameters(ask.call, below=None, above=None),
+        with_parameters(check_case.call, window_minutes=short_window),
+        with_parameters(check_case.call, window_minutes=-5),
+        with_parameters(check_case.call, below=None, above=None),
     ):
         assert adapter.check_problems(call)
         assert adapter.examine(access, call).holds is None

@@ -106,7 +106,7 @@ def test_command_gets_literal_arguments_and_clean_environment(
     allow: Allow,
     runner: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     monkeypatch: pytest.MonkeyPatch,
     tmp_path: Path,
 ) -> None:
@@ -117,7 +117,7 @@ def test_command_gets_literal_arguments_and_clean_environment(
         words=["down", "--to", "{migration}"],
         holes=["migration"],
     )
-    outcome = runner.apply(access, command_call("echo", migration="add_invoices"), sending)
+    outcome = runner.apply(access, command_call("echo", migration="add_invoices"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     args, variables = json.loads((tmp_path / "told.json").read_text())
     assert args == ["down", "--to", "add_invoices"]
@@ -134,10 +134,15 @@ def test_command_gets_literal_arguments_and_clean_environment(
     "value", ["a; rm -rf /", "$(id)", "`id`", "a b", "-x", "--force", "a\nb", "", "x" * 201, "../x", "a|b", "a&&b"]
 )
 def test_argument_not_matching_pattern_is_rejected(
-    value: str, allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    value: str,
+    allow: Allow,
+    runner: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    tmp_path: Path,
 ) -> None:
     allow("touch", "open('was-run', 'w')", words=["{migration}"], holes=["migration"])
-    outcome = runner.apply(access, command_call("touch", migration=value), sending)
+    outcome = runner.apply(access, command_call("touch", migration=value), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "must fit" in outcome.message
     assert not (tmp_path / "was-run").exists()
@@ -145,17 +150,17 @@ def test_argument_not_matching_pattern_is_rejected(
 
 @pytest.mark.parametrize("arguments", [{}, {"other": "x"}, {"migration": "x", "other": "y"}], ids=str)
 def test_missing_and_surplus_arguments_are_refused(
-    arguments: dict[str, str], allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    arguments: dict[str, str], allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     allow("down", words=["{migration}"], holes=["migration"])
-    assert runner.apply(access, command_call("down", **arguments), sending).kind is OutcomeKind.REJECTED
+    assert runner.apply(access, command_call("down", **arguments), attempt_context).kind is OutcomeKind.REJECTED
 
 
 # --- exit handling ---
 
 
 def test_exit_code_and_output_tail_are_reported_without_secrets(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, log: list[str]
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, log: list[str]
 ) -> None:
     secret = DATABASE_URL.split(":")[2].split("@")[0]
     allow(
@@ -163,39 +168,39 @@ def test_exit_code_and_output_tail_are_reported_without_secrets(
         f"import os; print('\\x1b[31mred\\x1b[0m', os.environ['DATABASE_URL']); print('pw={secret}');"
         "print('other://u:hunter2@host/x'); print('done \\x07')",
     )
-    outcome = runner.apply(access, command_call("tell"), sending)
+    outcome = runner.apply(access, command_call("tell"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.evidence == {"exit_code": 0, "output": ["red •••", "pw=•••", "other://u:•••@host/x", "done"]}
     assert "It says last: “done”" in outcome.message
     assert secret not in "".join(log) + repr(outcome)
     assert any(line.startswith("→") for line in log)
-    assert runner.verify(access, command_call("tell"), sending).proof is VerificationStatus.SATISFIED
+    assert runner.verify(access, command_call("tell"), attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_large_output_is_truncated(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     allow("flood", "import sys\nfor n in range(30000): print('line', n, 'x' * 300)")
-    outcome = runner.apply(access, command_call("flood"), sending)
+    outcome = runner.apply(access, command_call("flood"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert len(repr(outcome.evidence)) < 20_000
     assert outcome.evidence["output"][-1].startswith("line 29999")
 
 
 def test_unrecognised_failure_is_ambiguous(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     allow("fail", "import sys; print('boom'); sys.exit(7)")
-    outcome = runner.apply(access, command_call("fail"), sending)
+    outcome = runner.apply(access, command_call("fail"), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.AMBIGUOUS, True)
     assert "ended with 7" in outcome.message
 
 
 def test_killed_process_is_ambiguous(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     allow("die", "import os; os.kill(os.getpid(), 9)")
-    outcome = runner.apply(access, command_call("die"), sending)
+    outcome = runner.apply(access, command_call("die"), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
     assert "ended by signal 9" in outcome.message
 
@@ -211,11 +216,11 @@ time.sleep(60)
 
 
 def test_timeout_kills_process_group_and_is_ambiguous(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     allow("hang", IGNORES_SIGTERM_SCRIPT, timeout_seconds=1)
     started_at = time.monotonic()
-    outcome = runner.apply(access, command_call("hang"), sending)
+    outcome = runner.apply(access, command_call("hang"), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
     assert "ended with all it had started" in outcome.message
     assert time.monotonic() - started_at < 4
@@ -290,20 +295,20 @@ def is_alive(pid: int) -> bool:
 
 
 def test_leftover_child_processes_are_killed(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     source = "import subprocess, sys; p = subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(60)'])"
     allow("leave", f"{source}\nopen('pid', 'w').write(str(p.pid))")
-    assert runner.apply(access, command_call("leave"), sending).kind is OutcomeKind.SUCCEEDED
+    assert runner.apply(access, command_call("leave"), attempt_context).kind is OutcomeKind.SUCCEEDED
     assert not is_alive(int((tmp_path / "pid").read_text()))
 
 
 def test_missing_executable_yields_not_sent(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     allow("gone")
     (tmp_path / "gone").unlink()
-    assert runner.apply(access, command_call("gone"), sending).kind is OutcomeKind.NOT_SENT
+    assert runner.apply(access, command_call("gone"), attempt_context).kind is OutcomeKind.NOT_SENT
     assert "is not a program here" in " ".join(finding.message for finding in runner.check(access))
 
 
@@ -317,17 +322,17 @@ def test_revoked_permit_prevents_start(
 
 
 def test_safety_copy_runs_first_and_its_failure_blocks_command(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     allow("dump", "open('order', 'a').write('dump ')", title="Dump the database")
     allow("down", "open('order', 'a').write('down ')", copy_first="dump")
-    assert runner.apply(access, command_call("down"), sending).kind is OutcomeKind.SUCCEEDED
+    assert runner.apply(access, command_call("down"), attempt_context).kind is OutcomeKind.SUCCEEDED
     assert (tmp_path / "order").read_text() == "dump down "
     preview = runner.airlock(access, command_call("down"))
     assert preview is not None
     assert preview.safety_copy == "“Dump the database” runs first; without it nothing else."
     allow("dump", "import sys; sys.exit('disk full')", title="Dump the database")
-    outcome = runner.apply(access, command_call("down"), sending)
+    outcome = runner.apply(access, command_call("down"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "disk full" in outcome.message
     assert (tmp_path / "order").read_text() == "dump down "
@@ -405,13 +410,13 @@ def test_failed_sql_script_counts_as_rolled_back_only_without_own_commit(
     allow: Allow,
     runner: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     tmp_path: Path,
 ) -> None:
     (tmp_path / "down.sql").write_text(script)
     args = [*tools.TOOLS["psql"].required_args, "-fdown.sql"]
     allow("migrate", "import sys; print('ERROR: there is no table'); sys.exit(3)", tool="psql", words=args)
-    outcome = runner.apply(access, command_call("migrate"), sending)
+    outcome = runner.apply(access, command_call("migrate"), attempt_context)
     assert outcome.kind is kind, outcome.message
     assert ("Nothing was changed" in outcome.message) is (kind is OutcomeKind.REJECTED)
 
@@ -531,19 +536,23 @@ def test_destructive_tool_is_detected_behind_wrappers() -> None:
 
 
 def test_configured_environment_variable_can_make_command_forbidden(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
+    allow: Allow,
+    runner: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setitem(WORKSPACE_CONFIG["set"], "VERSION", "0")  # type: ignore[arg-type]
     allow("all", tool="rails", words=["db:migrate"])
-    assert "never allowed" in runner.apply(access, command_call("all"), sending).message
+    assert "never allowed" in runner.apply(access, command_call("all"), attempt_context).message
 
 
 def test_argument_that_makes_command_destructive_is_rejected(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, tmp_path: Path
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     args = ["migrate", "shop", "{migration}"]
     allow("back", "open('was-run', 'w')", tool="django", words=args, holes=["migration"])
-    outcome = runner.apply(access, command_call("back", migration="zero"), sending)
+    outcome = runner.apply(access, command_call("back", migration="zero"), attempt_context)
     assert (outcome.kind, "never allowed" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert not (tmp_path / "was-run").exists()
 
@@ -552,31 +561,35 @@ def test_argument_that_makes_command_destructive_is_rejected(
 
 
 def test_commands_are_disabled_without_commands_file(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
+    allow: Allow,
+    runner: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("COMMANDS_FILE")
     assert "switched off" in runner.problems(command_call("nothing"))[0]
-    assert runner.apply(access, command_call("nothing"), sending).kind is OutcomeKind.REJECTED
+    assert runner.apply(access, command_call("nothing"), attempt_context).kind is OutcomeKind.REJECTED
     assert "COMMANDS_FILE" in runner.check(access)[0].message
     assert runner.examine(access, ActionCall("read", {"command": "nothing"})).holds is None
 
 
 @pytest.mark.parametrize(("section", "key"), [("shop", "wrong"), ("shop", ""), ("other", KEY)])
 def test_wrong_key_or_section_is_rejected(
-    section: str, key: str, allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    section: str, key: str, allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     invalid_access = ConnectionConfig("", {"place": section}, {**access.credentials, "key": key})
-    outcome = runner.apply(invalid_access, command_call("nothing"), sending)
+    outcome = runner.apply(invalid_access, command_call("nothing"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "or the key is not its key" in outcome.message
     assert runner.check(invalid_access)[0].level == "error"
 
 
 def test_group_writable_commands_file_is_rejected(
-    allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     Path(os.environ["COMMANDS_FILE"]).chmod(0o620)
-    outcome = runner.apply(access, command_call("nothing"), sending)
+    outcome = runner.apply(access, command_call("nothing"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "written by others" in outcome.message
 
@@ -585,10 +598,14 @@ def test_group_writable_commands_file_is_rejected(
     "environment", [{}, {"DATABASE_URL": DATABASE_URL, "LD_PRELOAD": "/tmp/x.so"}], ids=["less", "more"]
 )
 def test_connection_must_supply_exactly_the_declared_variables(
-    environment: dict[str, str], allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    environment: dict[str, str],
+    allow: Allow,
+    runner: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
 ) -> None:
     invalid_access = ConnectionConfig("", access.settings, {**access.credentials, "environment": environment})
-    assert runner.apply(invalid_access, command_call("nothing"), sending).kind is OutcomeKind.REJECTED
+    assert runner.apply(invalid_access, command_call("nothing"), attempt_context).kind is OutcomeKind.REJECTED
 
 
 INVALID_COMMAND_OPTIONS = [
@@ -607,10 +624,10 @@ INVALID_COMMAND_OPTIONS = [
 
 @pytest.mark.parametrize("options", INVALID_COMMAND_OPTIONS, ids=str)
 def test_invalid_entry_disables_all_commands(
-    options: dict[str, Any], allow: Allow, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    options: dict[str, Any], allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     allow("flawed", **options)
-    assert runner.apply(access, command_call("nothing"), sending).kind is OutcomeKind.REJECTED
+    assert runner.apply(access, command_call("nothing"), attempt_context).kind is OutcomeKind.REJECTED
     assert runner.check(access)[0].level == "error"
 
 

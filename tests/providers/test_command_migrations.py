@@ -44,7 +44,7 @@ def shop(allow: Allow, tmp_path: Path) -> None:
 
 
 def test_django_migrate_outcomes_are_classified(
-    shop: None, runner: Provider, access: ConnectionConfig, sending: AttemptContext
+    shop: None, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     cases = [
         ("0002_notes", OutcomeKind.SUCCEEDED, "0002_notes... OK"),
@@ -55,5 +55,5 @@ def test_django_migrate_outcomes_are_classified(
         ("0002_notes", OutcomeKind.AMBIGUOUS, "A migration on the way cannot be undone."),
     ]
     for migration, kind, expected_text in cases:
-        outcome = runner.apply(access, command_call("migrate", migration=migration), sending)
+        outcome = runner.apply(access, command_call("migrate", migration=migration), attempt_context)
         assert (outcome.kind, expected_text in f"{outcome.message} {outcome.evidence}") == (kind, True), outcome

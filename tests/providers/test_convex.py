@@ -59,12 +59,12 @@ def test_latest_snapshot_is_listed_with_its_contents(convex: Provider, access: C
 
 
 def test_paused_deployment_fails_health_check(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     pause = ActionCall("pause", {})
     inverse = convex.inverse_of(pause, convex.observe(access, pause))
     assert inverse == ActionCall("unpause", {})
-    assert convex.apply(access, pause, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, pause, attempt_context).kind is OutcomeKind.SUCCEEDED
     result = convex.examine(access, ActionCall("health", {}))
     assert (result.holds, "no function runs" in result.message) == (False, True)
     assert convex.examine(access, ActionCall("query", {"function": "users:count"})).holds is False
@@ -75,21 +75,21 @@ def test_paused_deployment_fails_health_check(
 
 
 def test_redeploy_dispatches_pipeline_and_verifies_running_commit(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = convex.apply(access, REDEPLOY, sending)
+    outcome = convex.apply(access, REDEPLOY, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.external_url.startswith("https://github.com/derrimut/derrimut-platform/actions/runs/")
     (entry,) = simulators.journal("convex")
     assert entry["path"] == "/repos/derrimut/derrimut-platform/actions/workflows/deploy-convex.yml/dispatches"
     assert json.loads(entry["body"]) == {"ref": "main", "inputs": {"commit": "0c7d8e5"}}
-    assert convex.verify(access, REDEPLOY, sending).proof is VerificationStatus.NOT_YET
+    assert convex.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(60)
-    assert convex.verify(access, REDEPLOY, sending).proof is VerificationStatus.SATISFIED
+    assert convex.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_pipeline_url_is_independent_of_deployment_url(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, serve: Serve, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, serve: Serve, simulators: Simulators
 ) -> None:
     assert client.PIPELINE_API.build_request(
         client.get_pipeline_config(ConnectionConfig("https://convex.acme.example", {}, CREDENTIALS)), "GET", "/x"
@@ -97,18 +97,18 @@ def test_pipeline_url_is_independent_of_deployment_url(
     github = serve(respond_with(200, {"state": "active", "html_url": "https://github.example/run"}))
     modified_access = replace(access, settings={**access.settings, "pipeline_url": github.url})
     assert {finding.level for finding in convex.check(modified_access)} == {"ok"}
-    assert convex.apply(modified_access, REDEPLOY, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(modified_access, REDEPLOY, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert [request.method for request in github.requests] == ["GET", "POST"]
     assert not simulators.journal("convex")
 
 
 def test_failed_pipeline_is_never_verified(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("convex", deploy_fails=True)
-    assert convex.apply(access, REDEPLOY, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, REDEPLOY, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(3600)
-    assert convex.verify(access, REDEPLOY, sending).proof is VerificationStatus.NOT_YET
+    assert convex.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.NOT_YET
 
 
 def test_abbreviated_and_full_commit_hashes_match(convex: Provider, access: ConnectionConfig) -> None:
@@ -124,10 +124,10 @@ def test_redeploy_rejects_invalid_commit_hash(commit: str, convex: Provider) -> 
 
 @pytest.mark.parametrize("pipeline", ["", "o/r", "o/r/../x", "../../y", "o/r/w.yml?x=1", "o/r/w/x"])
 def test_malformed_pipeline_setting_is_rejected(
-    pipeline: str, convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pipeline: str, convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     modified_access = replace(access, settings={**access.settings, "pipeline": pipeline})
-    assert convex.apply(modified_access, REDEPLOY, sending).kind is OutcomeKind.REJECTED
+    assert convex.apply(modified_access, REDEPLOY, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("convex") == []
     assert {finding.code: finding.level for finding in convex.check(modified_access)}["pipeline"] == "warning"
 
@@ -143,15 +143,15 @@ def test_version_query_without_commit_is_unreadable(convex: Provider, access: Co
 
 
 def test_import_restores_snapshot_and_discards_later_writes(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("convex", "write", organisation="derrimut", table="users", count=4)
-    outcome = convex.apply(access, IMPORT, sending)
+    outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert get_document_counts(simulators)["users"] == 9, "nothing is gone while it runs"
-    assert convex.verify(access, IMPORT, sending).proof is VerificationStatus.NOT_YET
+    assert convex.verify(access, IMPORT, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
-    verification = convex.verify(access, IMPORT, sending)
+    verification = convex.verify(access, IMPORT, attempt_context)
     assert (verification.proof, "8 documents" in verification.message) == (VerificationStatus.SATISFIED, True)
     assert get_document_counts(simulators)["users"] == 5
 
@@ -162,12 +162,12 @@ def test_import_mode_decides_whether_extra_tables_are_kept(
     remaining_count: int | None,
     convex: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.run_action("convex", "write", organisation="derrimut", table="invoices", count=2)
     call = ActionCall("import_snapshot", {"snapshot": OLD_SNAPSHOT, "mode": mode})
-    assert convex.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert get_document_counts(simulators).get("invoices") == remaining_count
 
@@ -175,18 +175,18 @@ def test_import_mode_decides_whether_extra_tables_are_kept(
 def test_import_requires_fresh_safety_copy(
     convex: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     state = simulators.state("convex")["deployments"]["derrimut"]
     import_latest = ActionCall("import_snapshot", {"snapshot": state["exports"][-1]["name"]})
-    outcome = convex.apply(access, import_latest, sending)
+    outcome = convex.apply(access, import_latest, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED, "the newest snapshot is not a copy against itself"
     assert "export_snapshot" in outcome.message
     assert simulators.journal("convex") == []
     assert (
-        convex.apply(access, ActionCall("export_snapshot", {"max_age_minutes": 1}), sending).kind
+        convex.apply(access, ActionCall("export_snapshot", {"max_age_minutes": 1}), attempt_context).kind
         is OutcomeKind.SUCCEEDED
     )
     simulators.advance(30)
@@ -194,27 +194,27 @@ def test_import_requires_fresh_safety_copy(
 
 
 def test_unfinished_export_is_not_a_safety_copy(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("export_snapshot", {"max_age_minutes": 1})
-    assert convex.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert convex.observe(access, call).in_progress
-    assert convex.apply(access, IMPORT, sending).kind is OutcomeKind.REJECTED
-    second_outcome = convex.apply(access, call, sending)
+    assert convex.apply(access, IMPORT, attempt_context).kind is OutcomeKind.REJECTED
+    second_outcome = convex.apply(access, call, attempt_context)
     assert second_outcome.kind is OutcomeKind.RETRY_LATER
     assert "under way already" in second_outcome.message
 
 
 def test_snapshot_older_than_step_does_not_satisfy_export(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     for call in (ActionCall("export_snapshot", {}), ActionCall("export_snapshot", {"max_age_minutes": 1440})):
-        first_attempt = replace(sending, baseline_readings=None)
+        first_attempt = replace(attempt_context, baseline_readings=None)
         assert convex.apply(access, call, first_attempt).kind is OutcomeKind.SUCCEEDED
         simulators.advance(30)  # a recent export by another user
         observation = convex.observe(access, call, first_attempt)
         assert (observation.seen, convex.observe(access, call).seen) == (ObservedState.OTHER, ObservedState.OTHER)
-        next_attempt = replace(sending, baseline_readings=observation.readings)
+        next_attempt = replace(attempt_context, baseline_readings=observation.readings)
         assert convex.observe(access, call, next_attempt).seen is ObservedState.OTHER
         simulators.advance(1)
         assert convex.apply(access, call, next_attempt).kind is OutcomeKind.SUCCEEDED
@@ -223,27 +223,27 @@ def test_snapshot_older_than_step_does_not_satisfy_export(
 
 
 def test_snapshot_from_earlier_run_is_not_a_safety_copy(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert convex.apply(access, ActionCall("export_snapshot", {}), sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, ActionCall("export_snapshot", {}), attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     run_started_at = datetime.now(UTC) + timedelta(minutes=5)
-    outcome = convex.apply(access, IMPORT, replace(sending, run_started_at=run_started_at))
+    outcome = convex.apply(access, IMPORT, replace(attempt_context, run_started_at=run_started_at))
     assert outcome.kind is OutcomeKind.REJECTED
     assert "This run has made no snapshot" in outcome.message
     assert convex.apply(
-        access, IMPORT, replace(sending, run_started_at=run_started_at - timedelta(minutes=5))
+        access, IMPORT, replace(attempt_context, run_started_at=run_started_at - timedelta(minutes=5))
     ).kind is (OutcomeKind.SUCCEEDED)
 
 
 def test_missing_snapshot_is_reported_at_planning(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("import_snapshot", {"snapshot": "1700000000000000000"})
     preview = convex.airlock(access, call)
     assert preview is not None
     assert "cannot be fetched" in preview.refusals[0]
-    assert convex.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert convex.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("convex") == []
 
 
@@ -259,10 +259,10 @@ def test_import_preview_reports_data_loss_window(convex: Provider, access: Conne
 
 
 def test_unparsable_snapshot_is_rejected_without_changes(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("convex", parse_fails=True)
-    outcome = convex.apply(access, IMPORT, sending)
+    outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Duplicate _id" in outcome.message
     assert simulators.journal("convex") == []
@@ -271,20 +271,25 @@ def test_unparsable_snapshot_is_rejected_without_changes(
 @pytest.mark.parametrize("step", ["start_upload", "upload_part", "finish_upload"])
 @pytest.mark.parametrize("kind", ["status", "reset_before", "reset_after"])
 def test_interrupted_upload_is_retryable_not_ambiguous(
-    step: str, kind: str, convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    step: str,
+    kind: str,
+    convex: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
 ) -> None:
     simulators.inject_fault(kind, slug="convex", path=step, reads=True)
-    outcome = convex.apply(access, IMPORT, sending)
+    outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "The import was not confirmed, so nothing was changed." in outcome.message
     assert simulators.journal("convex") == []
 
 
 def test_permit_revoked_after_upload_stops_import(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     permits = iter([True, True, True, False])
-    outcome = convex.apply(access, IMPORT, replace(sending, permit=lambda: next(permits)))
+    outcome = convex.apply(access, IMPORT, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert simulators.effects("convex") == []
 
@@ -292,32 +297,32 @@ def test_permit_revoked_after_upload_stops_import(
 def test_a_large_snapshot_is_uploaded_in_parts(
     convex: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(snapshot_import, "PART_BYTES", 100)
-    assert convex.apply(access, IMPORT, sending).kind is OutcomeKind.SUCCEEDED
+    assert convex.apply(access, IMPORT, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert get_document_counts(simulators)["users"] == 5
 
 
 def test_oversized_snapshot_is_rejected_with_cli_hint(
-    convex: Provider, access: ConnectionConfig, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(snapshot_import, "MAX_SNAPSHOT_BYTES", 100)
-    outcome = convex.apply(access, IMPORT, sending)
+    outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "npx convex import" in outcome.message
 
 
-def test_failed_import_fails_verification(convex: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_failed_import_fails_verification(convex: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     imports = [
         {"_creationTime": 2.0, "state": {"state": "failed", "error_message": "Hit an error while importing"}},
         {"_creationTime": 1.0, "state": {"state": "completed", "num_rows_written": "3"}},
     ]
     server = serve(respond_with(200, {"status": "success", "value": imports}))
-    verification = convex.verify(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), IMPORT, sending)
+    verification = convex.verify(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), IMPORT, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert "Hit an error" in verification.message
 
@@ -456,7 +461,9 @@ def test_url_is_derived_from_valid_deployment_name(convex: Provider) -> None:
         assert convex.check(ConnectionConfig("", {"deployment": name}, CREDENTIALS))[0].level == "error"
 
 
-def test_slow_import_times_out_before_confirmation(convex: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_slow_import_times_out_before_confirmation(
+    convex: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     def success_response(value: Any) -> Responder:
         return respond_with(200, {"status": "success", "value": value})
 
@@ -474,7 +481,7 @@ def test_slow_import_times_out_before_confirmation(convex: Provider, serve: Serv
     }
     server = serve(respond_by_route(routes))
     outcome = convex.apply(
-        ConnectionConfig(server.url, SETTINGS, CREDENTIALS), IMPORT, replace(sending, deadline_seconds=1.0)
+        ConnectionConfig(server.url, SETTINGS, CREDENTIALS), IMPORT, replace(attempt_context, deadline_seconds=1.0)
     )
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "still reading" in outcome.message

@@ -46,14 +46,18 @@ def run_check(datadog: Provider, access: ConnectionConfig, check: str, **paramet
 
 
 def test_error_rate_and_p95_recover_after_rollback(
-    datadog: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
+    datadog: Provider,
+    access: ConnectionConfig,
+    connect: Connect,
+    simulators: Simulators,
+    attempt_context: AttemptContext,
 ) -> None:
     result = run_check(datadog, access, "error_rate")
     assert (result.holds, round(result.value or 0)) == (False, 12)
     assert (result.samples or 0) > 500
     assert run_check(datadog, access, "latency_p95", below=300).holds is False
     get_provider("vercel").apply(
-        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), sending
+        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), attempt_context
     )
     simulators.advance(9 * 60)
     assert run_check(datadog, access, "error_rate", below=1).holds is True
@@ -164,45 +168,48 @@ def test_query_parse_error_is_quoted(datadog: Provider, access: ConnectionConfig
 
 
 def test_rate_limit_uses_datadog_reset_delay(
-    datadog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    datadog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault("status", slug="datadog", status=429)
-    outcome = datadog.apply(access, ActionCall("event", {"title": "Rolled back"}), sending)
+    outcome = datadog.apply(access, ActionCall("event", {"title": "Rolled back"}), attempt_context)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 30)
 
 
 def test_event_is_found_by_tag_after_indexing_delay(
-    datadog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    datadog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("event", {"title": "Rolled back", "text": "to v2.30.4"})
-    assert datadog.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert datadog.observe(access, call, sending).seen is ObservedState.OTHER
+    assert datadog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert datadog.observe(access, call, attempt_context).seen is ObservedState.OTHER
     simulators.advance(5)
-    assert datadog.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert datadog.observe(access, call, attempt_context).seen is ObservedState.DESIRED
     (event,) = simulators.state("datadog")["events"]["motion-mavericks"]
-    assert event["tags"] == [sending.marker, "service:portal", "env:production"]
+    assert event["tags"] == [attempt_context.marker, "service:portal", "env:production"]
 
 
-def test_event_search_follows_pagination(datadog: Provider, sending: AttemptContext, serve: Serve) -> None:
+def test_event_search_follows_pagination(datadog: Provider, attempt_context: AttemptContext, serve: Serve) -> None:
     def pages(request: Request, connection: Any) -> None:
         page = int(parse_qs(urlsplit(request.target).query)["page"][0])
-        tags = [sending.marker] if page == 2 else ["another"]
+        tags = [attempt_context.marker] if page == 2 else ["another"]
         respond_with(200, {"events": [{"id": page, "tags": tags}] if page < 5 else []})(request, connection)
 
     call, server = ActionCall("event", {"title": "Rolled back"}), serve(pages)
-    assert datadog.observe(ConnectionConfig(server.url, {}, CREDENTIALS), call, sending).seen is ObservedState.DESIRED
+    assert (
+        datadog.observe(ConnectionConfig(server.url, {}, CREDENTIALS), call, attempt_context).seen
+        is ObservedState.DESIRED
+    )
     repeating_server = serve(respond_with(200, {"events": [{"id": 1, "tags": ["another"]}]}))
     assert (
-        datadog.observe(ConnectionConfig(repeating_server.url, {}, CREDENTIALS), call, sending).seen
+        datadog.observe(ConnectionConfig(repeating_server.url, {}, CREDENTIALS), call, attempt_context).seen
         is ObservedState.OTHER
     )
     assert len(repeating_server.requests) == 2, "a page that brings nothing new is the last one"
 
 
-def test_events_with_other_tags_are_ignored(datadog: Provider, serve: Serve, sending: AttemptContext) -> None:
-    server = serve(respond_with(200, {"events": [{"tags": ["another"], "text": sending.marker}]}))
+def test_events_with_other_tags_are_ignored(datadog: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
+    server = serve(respond_with(200, {"events": [{"tags": ["another"], "text": attempt_context.marker}]}))
     observation = datadog.observe(
-        ConnectionConfig(server.url, {}, CREDENTIALS), ActionCall("event", {"title": "x"}), sending
+        ConnectionConfig(server.url, {}, CREDENTIALS), ActionCall("event", {"title": "x"}), attempt_context
     )
     assert observation.seen is ObservedState.OTHER
 

@@ -52,14 +52,21 @@ def mentions_provider(slug: str, text: str) -> bool:
 
 @pytest.mark.parametrize(("case", "fault"), ACTION_FAULT_CASES, ids=get_param_id)
 def test_action_hit_by_proxy_fault_never_reports_success(
-    case: ActionCase, fault: str, connect: Connect, serve: Serve, sending: AttemptContext, simulators: Simulators
+    case: ActionCase,
+    fault: str,
+    connect: Connect,
+    serve: Serve,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    for name, params in case.deeds:
+    for name, params in case.setup_actions:
         simulators.run_action(case.slug, name, **params)
     inject_fault, reaches_provider = FAULTS[fault]
-    server = serve(build_proxy(simulators.port, lambda seen: is_mutating_request(case.slug, seen), inject_fault))
+    server = serve(
+        build_proxy(simulators.port, lambda raw_request: is_mutating_request(case.slug, raw_request), inject_fault)
+    )
     access = connect_via_proxy(connect, case, server.url)
-    outcome = get_provider(case.slug).apply(access, case.call, replace(sending, deadline_seconds=0.8))
+    outcome = get_provider(case.slug).apply(access, case.call, replace(attempt_context, deadline_seconds=0.8))
     changed = bool(simulators.effects(case.slug))
     assert changed is reaches_provider
     expected = OutcomeKind.REJECTED if fault == "redirect inwards" else OutcomeKind.AMBIGUOUS
@@ -70,14 +77,18 @@ def test_action_hit_by_proxy_fault_never_reports_success(
 
 @pytest.mark.parametrize("case", ONE_CASE_PER_PROVIDER, ids=get_param_id)
 def test_provider_specific_rate_limit_yields_retry_later(
-    case: ActionCase, connect: Connect, serve: Serve, sending: AttemptContext, simulators: Simulators
+    case: ActionCase, connect: Connect, serve: Serve, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    for name, params in case.deeds:
+    for name, params in case.setup_actions:
         simulators.run_action(case.slug, name, **params)
     server = serve(
-        build_proxy(simulators.port, lambda seen: is_mutating_request(case.slug, seen), rate_limit_fault(case.slug))
+        build_proxy(
+            simulators.port,
+            lambda raw_request: is_mutating_request(case.slug, raw_request),
+            rate_limit_fault(case.slug),
+        )
     )
-    outcome = get_provider(case.slug).apply(connect_via_proxy(connect, case, server.url), case.call, sending)
+    outcome = get_provider(case.slug).apply(connect_via_proxy(connect, case, server.url), case.call, attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER, outcome.message
     assert 10 <= (outcome.retry_after_seconds or 0) <= 60, outcome
     assert mentions_provider(case.slug, outcome.message)
@@ -90,7 +101,7 @@ def test_check_hit_by_proxy_fault_never_passes(
 ) -> None:
     monkeypatch.setattr(api_client, "READ_TIMEOUT_SECONDS", 0.4)
     monkeypatch.setattr(preflight, "CHECK_TIMEOUT_SECONDS", 0.4)
-    server = serve(build_proxy(simulators.port, lambda seen: True, FAULTS[fault][0]))
+    server = serve(build_proxy(simulators.port, lambda raw_request: True, FAULTS[fault][0]))
     access, adapter = connect_via_proxy(connect, case, server.url), get_provider(case.slug)
     result = adapter.examine(access, ActionCall(case.call.action, case.call.parameters))
     assert result.holds is not True, result.message

@@ -41,18 +41,18 @@ def count_token_exchanges(log: list[str]) -> int:
 def test_installation_token_is_cached_until_shortly_before_expiry(
     hub: Provider,
     app_access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     log: list[str],
     monkeypatch: Any,
 ) -> None:
-    apply_successfully(hub, app_access, BRANCH, sending)
-    assert hub.observe(app_access, BRANCH, sending).seen is ObservedState.DESIRED
+    apply_successfully(hub, app_access, BRANCH, attempt_context)
+    assert hub.observe(app_access, BRANCH, attempt_context).seen is ObservedState.DESIRED
     assert count_token_exchanges(log) == 1
     token, expires_at, _ = next(iter(app_auth._token_cache.values()))
     monkeypatch.setattr(app_auth.time, "time", lambda: expires_at - 200)
     simulators.advance(3400)
-    assert hub.observe(app_access, BRANCH, sending).seen is ObservedState.DESIRED
+    assert hub.observe(app_access, BRANCH, attempt_context).seen is ObservedState.DESIRED
     assert count_token_exchanges(log) == 2
     new_token = next(iter(app_auth._token_cache.values()))[0]
     assert new_token != token
@@ -86,11 +86,11 @@ def test_preflight_names_missing_app_permissions(
 
 
 def test_rejected_token_is_evicted_from_cache(
-    hub: Provider, app_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, app_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    hub.observe(app_access, BRANCH, sending)
+    hub.observe(app_access, BRANCH, attempt_context)
     simulators.inject_fault("status", slug="github", status=403)
-    assert hub.apply(app_access, BRANCH, sending).kind is OutcomeKind.REJECTED
+    assert hub.apply(app_access, BRANCH, attempt_context).kind is OutcomeKind.REJECTED
     assert app_auth._token_cache == {}
 
 
@@ -109,13 +109,13 @@ def test_revoked_token_is_evicted_on_first_rejected_read(
     read: Callable[[Provider, ConnectionConfig, AttemptContext], Any],
     hub: Provider,
     app_access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
 ) -> None:
-    hub.observe(app_access, BRANCH, sending)
+    hub.observe(app_access, BRANCH, attempt_context)
     ((cache_key, (_, expires_at, permissions)),) = app_auth._token_cache.items()
     app_auth._token_cache[cache_key] = ("ghs_withdrawn", expires_at, permissions)
     with suppress(ProviderError):
-        read(hub, app_access, sending)
+        read(hub, app_access, attempt_context)
     assert app_auth._token_cache == {}
 
 
@@ -131,7 +131,7 @@ def test_revoked_token_is_evicted_on_first_rejected_read(
 def test_app_authentication_failure_is_reported_without_mutation(
     hub: Provider,
     app_access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     settings_overrides: dict[str, str],
     credentials: dict[str, str],
@@ -145,5 +145,5 @@ def test_app_authentication_failure_is_reported_without_mutation(
     (finding,) = hub.check(invalid_access)
     assert (finding.level, message in finding.message) == ("error", True), finding.message
     assert hub.observe(invalid_access, BRANCH).seen is ObservedState.UNREADABLE
-    assert hub.apply(invalid_access, BRANCH, sending).kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
+    assert hub.apply(invalid_access, BRANCH, attempt_context).kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
     assert simulators.journal("github") == []

@@ -37,22 +37,25 @@ def get_issue(simulators: Simulators, number: int) -> Any:
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
 def test_created_object_is_found_after_lost_response(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, call: ActionCall
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, call: ActionCall
 ) -> None:
-    assert hub.observe(access, call, sending).seen is ObservedState.OTHER
+    assert hub.observe(access, call, attempt_context).seen is ObservedState.OTHER
     simulators.inject_fault("reset_after", slug="github")
-    assert hub.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
-    assert hub.verify(access, call, sending).proof is VerificationStatus.SATISFIED
-    other_marker_state = hub.observe(access, call, replace(sending, marker="rp-marker-2")).seen
+    assert hub.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    assert hub.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
+    other_marker_state = hub.observe(access, call, replace(attempt_context, marker="rp-marker-2")).seen
     assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
 
 def test_unsupported_fields_are_written_to_issue_body(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     fields = {"description": "Since v2.31.0, @org/team", "priority": "urgent", "status": "Todo", "labels": ["Incident"]}
     outcome = apply_successfully(
-        hub, access, ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": "ada@x.example"}), sending
+        hub,
+        access,
+        ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": "ada@x.example"}),
+        attempt_context,
     )
     issue = get_issue(simulators, int(outcome.evidence["issue"]))
     assert outcome.external_url.endswith(f"/issues/{issue['number']}")
@@ -60,24 +63,24 @@ def test_unsupported_fields_are_written_to_issue_body(
     assert "Priority: urgent\n\nFor: " in issue["body"]
     assert "@org/team" not in issue["body"], "nobody is called by the words of others"
     assigned_call = ActionCall("create_issue", {**CREATE.parameters, "assignee": "@rollback-portal"})
-    second_outcome = apply_successfully(hub, access, assigned_call, replace(sending, marker="rp-marker-2"))
+    second_outcome = apply_successfully(hub, access, assigned_call, replace(attempt_context, marker="rp-marker-2"))
     assert get_issue(simulators, int(second_outcome.evidence["issue"]))["assignees"] == ["rollback-portal"]
 
 
 def test_status_names_of_other_trackers_are_mapped(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     assert hub.observe(access, set_status_call("In Progress")).seen is ObservedState.DESIRED
     assert hub.observe(access, set_status_call("Done")).identity == {"status": "open"}
-    apply_successfully(hub, access, set_status_call("Won’t do"), sending)
+    apply_successfully(hub, access, set_status_call("Won’t do"), attempt_context)
     observation = hub.observe(access, set_status_call("done"))
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"status": "not planned"})
-    outcome = hub.apply(access, set_status_call("done"), sending)
+    outcome = hub.apply(access, set_status_call("done"), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     inverse = hub.inverse_of(set_status_call("open"), hub.observe(access, set_status_call("open")))
     assert inverse == set_status_call("not planned")
-    apply_successfully(hub, access, set_status_call("open"), sending)
-    apply_successfully(hub, access, set_status_call("resolved"), sending)
+    apply_successfully(hub, access, set_status_call("open"), attempt_context)
+    apply_successfully(hub, access, set_status_call("resolved"), attempt_context)
     assert hub.examine(access, ActionCall("issue_status", set_status_call("Done").parameters)).holds is True
 
 
@@ -93,12 +96,12 @@ def test_status_names_of_other_trackers_are_mapped(
 def test_invalid_call_is_rejected_before_any_mutation(
     hub: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     call: ActionCall,
     message: str,
 ) -> None:
-    assert message in hub.apply(access, call, sending).message
+    assert message in hub.apply(access, call, attempt_context).message
     assert simulators.journal("github") == []
 
 
@@ -128,8 +131,8 @@ def test_transferred_issue_redirect_is_not_followed(hub: Provider, serve: Serve)
 
 
 def test_disabled_issues_are_reported(
-    hub: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    hub: Provider, connect: Connect, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", issues=False)
-    outcome = hub.apply(connect("github"), CREATE, sending)
+    outcome = hub.apply(connect("github"), CREATE, attempt_context)
     assert (outcome.kind, "disabled" in outcome.message) == (OutcomeKind.REJECTED, True)

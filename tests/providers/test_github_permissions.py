@@ -43,7 +43,7 @@ def test_primary_and_secondary_rate_limits_differ_from_forbidden() -> None:
 
 @pytest.mark.parametrize("status", [403, 429])
 def test_secondary_rate_limit_is_retried_later(
-    hub: Provider, serve: Serve, sending: AttemptContext, status: int
+    hub: Provider, serve: Serve, attempt_context: AttemptContext, status: int
 ) -> None:
     rate_limited = respond_with(status, {"message": "You have exceeded a secondary rate limit."}, {"Retry-After": "40"})
     routes = {
@@ -53,25 +53,25 @@ def test_secondary_rate_limit_is_retried_later(
     outcome = hub.apply(
         build_access(serve(respond_by_route(routes))),
         ActionCall("create_branch", {"branch": "x", "source": "v1"}),
-        sending,
+        attempt_context,
     )
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 40)
 
 
 def test_rate_limit_on_lookup_before_write_is_retried_later(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", requests_left=0)
     call = ActionCall("create_branch", {"branch": "x", "source": "v2.30.4"})
-    assert hub.apply(access, call, sending).kind is OutcomeKind.RETRY_LATER
+    assert hub.apply(access, call, attempt_context).kind is OutcomeKind.RETRY_LATER
     assert simulators.journal("github") == []
 
 
 def test_missing_permission_is_named(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", rights="write")
-    outcome = hub.apply(access, ActionCall("freeze", {}), sending)
+    outcome = hub.apply(access, ActionCall("freeze", {}), attempt_context)
     assert (outcome.kind, "administration=write" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert get_finding_levels(hub.check(access), "rights") == {"warning"}
     simulators.update_settings("github", rights="read")
@@ -109,12 +109,14 @@ def test_token_expiry_is_parsed_in_both_timezone_formats(hub: Provider, serve: S
     assert get_finding_levels(hub.check(build_access(server)), "expiry") == {"warning"}
 
 
-def test_invalid_repository_name_is_never_requested(hub: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_invalid_repository_name_is_never_requested(
+    hub: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     server = serve(respond_with(200, {}))
     for name in ("portal", "../x", "a/b/c", "acme/..", "acme/por tal", ""):
         invalid_access = build_access(server, repository=name)
         assert hub.observe(invalid_access, RESET).seen is ObservedState.UNREADABLE
-        assert hub.apply(invalid_access, RESET, sending).kind is OutcomeKind.REJECTED
+        assert hub.apply(invalid_access, RESET, attempt_context).kind is OutcomeKind.REJECTED
     assert server.requests == []
 
 

@@ -26,23 +26,23 @@ __all__ = ["access", "hub"]
 
 
 def test_revert_is_opened_found_and_merged_by_original_number(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     merge = ActionCall("merge_pull_request", {"reverts": 47})
-    assert hub.observe(access, merge, sending).seen is ObservedState.UNREADABLE, "there is none to merge yet"
-    assert hub.apply(access, merge, sending).kind is OutcomeKind.REJECTED
-    outcome = apply_successfully(hub, access, REVERT, sending)
+    assert hub.observe(access, merge, attempt_context).seen is ObservedState.UNREADABLE, "there is none to merge yet"
+    assert hub.apply(access, merge, attempt_context).kind is OutcomeKind.REJECTED
+    outcome = apply_successfully(hub, access, REVERT, attempt_context)
     assert outcome.evidence == {"pull_request": 48}
     assert outcome.external_url.endswith("/pull/48")
     text = get_repository_state(simulators)["pulls"][-1]["body"]
     assert "Reverts motion-mavericks/portal#47" in text
-    assert sending.marker in text
-    apply_successfully(hub, access, merge, sending)
+    assert attempt_context.marker in text
+    apply_successfully(hub, access, merge, attempt_context)
     repository = get_repository_state(simulators)
     main_tree = repository["trees"][repository["commits"][repository["refs"]["heads/main"]]["tree"]]
     assert "v2.31.0" not in main_tree
-    assert hub.verify(access, merge, sending).proof is VerificationStatus.SATISFIED
-    assert hub.observe(access, REVERT, replace(sending, marker="another")).seen is ObservedState.DESIRED
+    assert hub.verify(access, merge, attempt_context).proof is VerificationStatus.SATISFIED
+    assert hub.observe(access, REVERT, replace(attempt_context, marker="another")).seen is ObservedState.DESIRED
 
 
 def test_existing_revert_is_matched_by_exact_pull_request_number(
@@ -67,32 +67,32 @@ def test_existing_revert_is_matched_by_exact_pull_request_number(
     ],
 )
 def test_graphql_200_is_classified_by_its_body(
-    hub: Provider, serve: Serve, sending: AttemptContext, body: dict[str, Any], kind: OutcomeKind
+    hub: Provider, serve: Serve, attempt_context: AttemptContext, body: dict[str, Any], kind: OutcomeKind
 ) -> None:
     pull = {"number": 47, "node_id": "PR_1", "title": "Faster", "merged": True}
     routes = {"GET /repos/acme/portal/pulls/47": respond_with(200, pull), "POST /graphql": respond_with(200, body)}
     server = serve(respond_by_route(routes))
-    assert hub.apply(build_access(server), REVERT, sending).kind is kind
+    assert hub.apply(build_access(server), REVERT, attempt_context).kind is kind
     (mutation,) = [request for request in server.requests if request.method == "POST"]
     assert mutation.json()["variables"]["id"] == "PR_1"
 
 
 def test_graphql_200_with_exhausted_rate_limit_is_retried_later(
-    hub: Provider, serve: Serve, sending: AttemptContext
+    hub: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     pull = {"number": 47, "node_id": "PR_1", "title": "Faster", "merged": True}
     rate_limited = respond_with(200, {"errors": [{"message": "No."}]}, {"x-ratelimit-remaining": "0"})
     server = serve(
         respond_by_route({"GET /repos/acme/portal/pulls/47": respond_with(200, pull), "POST /graphql": rate_limited})
     )
-    assert hub.apply(build_access(server), REVERT, sending).kind is OutcomeKind.RETRY_LATER
+    assert hub.apply(build_access(server), REVERT, attempt_context).kind is OutcomeKind.RETRY_LATER
 
 
 def test_conflicting_revert_suggests_restore_branch(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", revert_conflicts=True)
-    outcome = hub.apply(access, REVERT, sending)
+    outcome = hub.apply(access, REVERT, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "restore_branch" in outcome.message
 
@@ -106,37 +106,40 @@ def test_a_pull_request_that_was_not_merged_cannot_be_reverted(
 
 
 def test_missing_reviews_block_merge(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(hub, access, REVERT, sending)
+    apply_successfully(hub, access, REVERT, attempt_context)
     simulators.update_settings("github", reviews=1)
-    outcome = hub.apply(access, ActionCall("merge_pull_request", {"reverts": 47}), sending)
+    outcome = hub.apply(access, ActionCall("merge_pull_request", {"reverts": 47}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "approving review" in outcome.message
 
 
 @pytest.mark.parametrize("required_by", ["ruleset", "protection"])
 def test_queued_merge_is_verified_once_queue_completes(
-    required_by: str, hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    required_by: str, hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(hub, access, REVERT, sending)
+    apply_successfully(hub, access, REVERT, attempt_context)
     simulators.update_settings("github", merge_queue=required_by)
     call = ActionCall("merge_pull_request", {"reverts": 47})
-    assert "when the checks of the merge queue have passed" in apply_successfully(hub, access, call, sending).message
-    assert "in the merge queue: awaiting checks" in hub.verify(access, call, sending).message
+    assert (
+        "when the checks of the merge queue have passed"
+        in apply_successfully(hub, access, call, attempt_context).message
+    )
+    assert "in the merge queue: awaiting checks" in hub.verify(access, call, attempt_context).message
     simulators.advance(61)
-    assert hub.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    assert hub.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_removal_from_merge_queue_fails_verification(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(hub, access, REVERT, sending)
+    apply_successfully(hub, access, REVERT, attempt_context)
     simulators.update_settings("github", merge_queue="ruleset", queue_fails="failed_checks")
     call = ActionCall("merge_pull_request", {"reverts": 47})
-    apply_successfully(hub, access, call, sending)
+    apply_successfully(hub, access, call, attempt_context)
     simulators.advance(61)
-    verification = hub.verify(access, call, sending)
+    verification = hub.verify(access, call, attempt_context)
     assert (verification.proof, "failed_checks" in verification.message) == (VerificationStatus.VIOLATED, True)
 
 
@@ -153,14 +156,14 @@ def test_merge_method_is_one_the_branch_rules_allow() -> None:
 def test_a_renamed_repository_is_found_under_its_new_name(
     hub: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(moved_repository, "_renamed_repositories", {})
     simulators.run_action("github", "rename", repository=PORTAL, name="motion-mavericks/web")
-    apply_successfully(hub, access, REVERT, sending)
-    assert hub.observe(access, REVERT, sending).seen is ObservedState.DESIRED
+    apply_successfully(hub, access, REVERT, attempt_context)
+    assert hub.observe(access, REVERT, attempt_context).seen is ObservedState.DESIRED
     (warning,) = [
         finding for finding in hub.check(access) if finding.code == "repository" and finding.level == "warning"
     ]
@@ -172,7 +175,7 @@ def test_a_renamed_repository_is_found_under_its_new_name(
     [(409, "Head branch was modified."), (405, "Base branch was modified. Review and try again.")],
 )
 def test_concurrent_push_during_merge_is_retried_later(
-    hub: Provider, serve: Serve, sending: AttemptContext, status: int, message: str
+    hub: Provider, serve: Serve, attempt_context: AttemptContext, status: int, message: str
 ) -> None:
     pull = {"number": 9, "title": "Fix", "state": "open", "merged": False, "head": {"sha": "a" * 40, "ref": "x"}}
     routes = {
@@ -181,11 +184,11 @@ def test_concurrent_push_during_merge_is_retried_later(
     }
     server = serve(respond_by_route(routes))
     call = ActionCall("merge_pull_request", {"pull_request": 9, "method": "squash"})
-    sending = replace(sending, reason="Checkout broken, fixes #482 did not help")
-    assert hub.apply(build_access(server), call, sending).kind is OutcomeKind.RETRY_LATER
+    attempt_context = replace(attempt_context, reason="Checkout broken, fixes #482 did not help")
+    assert hub.apply(build_access(server), call, attempt_context).kind is OutcomeKind.RETRY_LATER
     body = server.requests[-1].json()
     assert (body["sha"], body["merge_method"]) == ("a" * 40, "squash")
-    assert body["commit_message"] == escape_code_host_text(sending.reason)
+    assert body["commit_message"] == escape_code_host_text(attempt_context.reason)
 
 
 def test_user_text_cannot_trigger_github_references_or_commands() -> None:

@@ -33,79 +33,86 @@ __all__ = ["access", "hub"]
 
 
 def test_workflow_run_is_tracked_to_completion(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = apply_successfully(hub, access, RELEASE, sending)
+    outcome = apply_successfully(hub, access, RELEASE, attempt_context)
     assert outcome.external_url.endswith(f"/actions/runs/{outcome.evidence['run']}")
     for _ in range(2):
-        observation = hub.observe(access, RELEASE, sending)
+        observation = hub.observe(access, RELEASE, attempt_context)
         assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
-        assert hub.verify(access, RELEASE, sending).proof is VerificationStatus.NOT_YET
+        assert hub.verify(access, RELEASE, attempt_context).proof is VerificationStatus.NOT_YET
         simulators.advance(20)
     simulators.advance(60)
-    assert hub.verify(access, RELEASE, sending).proof is VerificationStatus.SATISFIED
+    assert hub.verify(access, RELEASE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 @pytest.mark.parametrize("conclusion", ["failure", "cancelled", "timed_out", "startup_failure", "action_required"])
 def test_unsuccessful_conclusion_fails_verification(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, conclusion: str
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, conclusion: str
 ) -> None:
     simulators.update_settings("github", run_conclusion=conclusion)
-    apply_successfully(hub, access, RELEASE, sending)
+    apply_successfully(hub, access, RELEASE, attempt_context)
     simulators.advance(90)
-    verification = hub.verify(access, RELEASE, sending)
+    verification = hub.verify(access, RELEASE, attempt_context)
     assert (verification.proof, conclusion in verification.message) == (VerificationStatus.VIOLATED, True)
-    assert not hub.observe(access, RELEASE, sending).in_progress
+    assert not hub.observe(access, RELEASE, attempt_context).in_progress
 
 
 def test_run_awaiting_approval_is_reported(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", run_waits=True)
-    apply_successfully(hub, access, RELEASE, sending)
+    apply_successfully(hub, access, RELEASE, attempt_context)
     simulators.advance(500)
-    observation = hub.observe(access, RELEASE, sending)
+    observation = hub.observe(access, RELEASE, attempt_context)
     assert (observation.in_progress, "approval" in observation.summary) == (True, True)
     assert get_finding_levels(hub.check(access), "approvals") == {"warning"}
 
 
 def test_lost_dispatch_response_is_resolved_once_run_is_listed(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("github", list_delay_seconds=5)
     simulators.inject_fault("reset_after", slug="github")
-    assert hub.apply(access, RELEASE, sending).kind is OutcomeKind.AMBIGUOUS
-    assert hub.observe(access, RELEASE, sending).seen is ObservedState.OTHER
+    assert hub.apply(access, RELEASE, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    assert hub.observe(access, RELEASE, attempt_context).seen is ObservedState.OTHER
     assert hub.action("dispatch_workflow").settle_seconds > 5, "it is looked again after this time"
     simulators.advance(6)
-    assert hub.observe(access, RELEASE, sending).in_progress
-    assert hub.observe(access, RELEASE, replace(sending, marker="rp-other")).identity == {"run": "absent"}
+    assert hub.observe(access, RELEASE, attempt_context).in_progress
+    assert hub.observe(access, RELEASE, replace(attempt_context, marker="rp-other")).identity == {"run": "absent"}
 
 
 def test_workflow_without_marker_support_is_not_dispatched(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("dispatch_workflow", {"workflow": "nightly.yml"})
-    outcome = hub.apply(access, call, sending)
+    outcome = hub.apply(access, call, attempt_context)
     assert (outcome.kind, "run-name" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert hub.observe(access, call).seen is ObservedState.UNREADABLE
     assert simulators.journal("github") == []
     apply_successfully(
-        hub, access, ActionCall("dispatch_unmarked", {"workflow": "nightly.yml", "inputs": {"suite": "all"}}), sending
+        hub,
+        access,
+        ActionCall("dispatch_unmarked", {"workflow": "nightly.yml", "inputs": {"suite": "all"}}),
+        attempt_context,
     )
 
 
 @pytest.mark.parametrize("returns_run_id", [True, False])
 def test_dispatch_response_is_accepted_with_or_without_run_id(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, returns_run_id: bool
+    hub: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+    returns_run_id: bool,
 ) -> None:
     simulators.update_settings("github", tells_run=returns_run_id)
-    assert ("run" in apply_successfully(hub, access, RELEASE, sending).evidence) is returns_run_id
-    assert hub.observe(access, RELEASE, sending).in_progress
+    assert ("run" in apply_successfully(hub, access, RELEASE, attempt_context).evidence) is returns_run_id
+    assert hub.observe(access, RELEASE, attempt_context).in_progress
 
 
 def test_enterprise_server_dispatch_omits_unsupported_field(
-    hub: Provider, serve: Serve, sending: AttemptContext
+    hub: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     root = "/api/v3/repos/acme/portal/actions/workflows/nightly.yml"
     server = serve(respond_by_route({f"POST {root}/dispatches": respond_with(204)}))
@@ -114,7 +121,7 @@ def test_enterprise_server_dispatch_omits_unsupported_field(
         hub,
         raw_access,
         ActionCall("dispatch_unmarked", {"workflow": "nightly.yml", "inputs": {"a": True, "b": 3}}),
-        sending,
+        attempt_context,
     )
     assert server.requests[-1].json() == {"ref": "main", "inputs": {"a": "true", "b": "3"}}
     assert get_graphql_config(raw_access).base_url == f"{server.url}/api"
@@ -130,90 +137,93 @@ NIGHTLY = ActionCall("dispatch_unmarked", {"workflow": "nightly.yml"})
 def test_unmarked_run_is_tracked_by_id_or_as_only_new_run(
     hub: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
     returns_run_id: bool,
     conclusion: str,
     proof: VerificationStatus,
 ) -> None:
     simulators.update_settings("github", tells_run=returns_run_id, list_delay_seconds=3, run_conclusion=conclusion)
-    apply_successfully(hub, access, NIGHTLY, sending)
-    assert hub.observe(access, NIGHTLY, sending).in_progress is returns_run_id, "the list has it a little later"
+    apply_successfully(hub, access, NIGHTLY, attempt_context)
+    assert hub.observe(access, NIGHTLY, attempt_context).in_progress is returns_run_id, "the list has it a little later"
     simulators.advance(10)
-    assert hub.observe(access, NIGHTLY, sending).in_progress
+    assert hub.observe(access, NIGHTLY, attempt_context).in_progress
     simulators.advance(90)
-    assert hub.verify(access, NIGHTLY, sending).proof is proof
+    assert hub.verify(access, NIGHTLY, attempt_context).proof is proof
 
 
 def test_two_new_unmarked_runs_cannot_be_attributed(
     hub: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.update_settings("github", tells_run=False)
-    apply_successfully(hub, access, NIGHTLY, replace(sending, idempotency_key="one"))
+    apply_successfully(hub, access, NIGHTLY, replace(attempt_context, idempotency_key="one"))
     apply_successfully(hub, access, NIGHTLY, replace(second_attempt, idempotency_key="two"))
-    observation = hub.observe(access, NIGHTLY, replace(sending, idempotency_key="one"))
+    observation = hub.observe(access, NIGHTLY, replace(attempt_context, idempotency_key="one"))
     assert (observation.seen, "cannot be told" in observation.summary) == (ObservedState.UNREADABLE, True)
     assert hub.observe(access, NIGHTLY, replace(second_attempt, idempotency_key="two")).in_progress
 
 
 def test_unmarked_run_is_unknown_to_other_processes(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(hub, access, NIGHTLY, replace(sending, idempotency_key="of another process"))
+    apply_successfully(hub, access, NIGHTLY, replace(attempt_context, idempotency_key="of another process"))
     simulators.advance(90)
-    observation = hub.observe(access, NIGHTLY, replace(sending, idempotency_key="unheard of"))
+    observation = hub.observe(access, NIGHTLY, replace(attempt_context, idempotency_key="unheard of"))
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"run": "unknown"})
     assert (
-        hub.verify(access, NIGHTLY, replace(sending, idempotency_key="unheard of")).proof is VerificationStatus.NOT_YET
+        hub.verify(access, NIGHTLY, replace(attempt_context, idempotency_key="unheard of")).proof
+        is VerificationStatus.NOT_YET
     )
 
 
-def test_run_id_suffices_when_runs_cannot_be_listed(hub: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_run_id_suffices_when_runs_cannot_be_listed(
+    hub: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     run = {"id": 99, "status": "in_progress", "conclusion": None, "html_url": "https://github.com/r/99"}
     routes = {
         "POST /repos/acme/portal/actions/workflows/nightly.yml/dispatches": respond_with(200, {"workflow_run_id": 99}),
         "GET /repos/acme/portal/actions/runs/99": respond_with(200, run),
     }
     raw_access = build_access(serve(respond_by_route(routes)))
-    mine = replace(sending, idempotency_key="numbered")
-    apply_successfully(hub, raw_access, NIGHTLY, mine)
-    assert hub.observe(raw_access, NIGHTLY, mine).in_progress
+    numbered_attempt = replace(attempt_context, idempotency_key="numbered")
+    apply_successfully(hub, raw_access, NIGHTLY, numbered_attempt)
+    assert hub.observe(raw_access, NIGHTLY, numbered_attempt).in_progress
 
 
 def test_freeze_and_lift_freeze_are_inverses(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     freeze, lift = ActionCall("freeze", {}), ActionCall("lift_freeze", {})
     assert hub.inverse_of(freeze, hub.observe(access, freeze)) == lift
-    apply_successfully(hub, access, freeze, sending)
+    apply_successfully(hub, access, freeze, attempt_context)
     assert hub.inverse_of(freeze, hub.observe(access, freeze)) is None, "it was frozen before"
     assert hub.inverse_of(lift, hub.observe(access, lift)) == freeze
     merge = ActionCall("merge_pull_request", {"branch": "late"})
     simulators.run_action("github", "propose", repository=PORTAL, branch="late", message="New feature")
-    outcome = hub.apply(access, merge, sending)
+    outcome = hub.apply(access, merge, attempt_context)
     assert (outcome.kind, "rule violations" in outcome.message) == (OutcomeKind.REJECTED, True)
-    apply_successfully(hub, access, lift, sending)
-    apply_successfully(hub, access, merge, sending)
+    apply_successfully(hub, access, lift, attempt_context)
+    apply_successfully(hub, access, merge, attempt_context)
     assert get_repository_state(simulators)["rulesets"] == []
 
 
 def test_two_freezes_of_one_branch_are_lifted_together(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     for _ in range(2):
         simulators.run_action("github", "freeze", repository=PORTAL, name="Freeze of main by Rollback Portal")
     lift = ActionCall("lift_freeze", {})
-    apply_successfully(hub, access, lift, sending)
+    apply_successfully(hub, access, lift, attempt_context)
     assert hub.observe(access, lift).seen is ObservedState.DESIRED
     assert len(simulators.journal("github")) == 2
 
 
 def test_disabled_freeze_ruleset_is_reenabled(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, serve: Serve
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, serve: Serve
 ) -> None:
     name = "Freeze of main by Rollback Portal"
     disabled_ruleset = {"id": 5, "name": name, "enforcement": "disabled"}
@@ -223,27 +233,27 @@ def test_disabled_freeze_ruleset_is_reenabled(
     }
     server = serve(respond_by_route(routes))
     assert hub.observe(build_access(server), ActionCall("freeze", {})).identity == {"freeze": "switched off"}
-    apply_successfully(hub, build_access(server, app_id="77"), ActionCall("freeze", {}), sending)
+    apply_successfully(hub, build_access(server, app_id="77"), ActionCall("freeze", {}), attempt_context)
     request_body = server.requests[-1].json()
     assert request_body["bypass_actors"] == [{"actor_id": 77, "actor_type": "Integration", "bypass_mode": "always"}]
     assert request_body["conditions"]["ref_name"]["include"] == ["refs/heads/main"]
 
 
-def test_lifting_already_deleted_freeze_succeeds(hub: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_lifting_already_deleted_freeze_succeeds(hub: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     ruleset = {"id": 5, "name": "Freeze of main by Rollback Portal", "enforcement": "active"}
     server = serve(respond_by_route({"GET /repos/acme/portal/rulesets": respond_with(200, [ruleset])}))
-    assert apply_successfully(hub, build_access(server), ActionCall("lift_freeze", {}), sending).message.endswith(
-        "gone already."
-    )
+    assert apply_successfully(
+        hub, build_access(server), ActionCall("lift_freeze", {}), attempt_context
+    ).message.endswith("gone already.")
 
 
 def test_a_free_plan_has_no_rulesets_for_private_repositories(
-    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault(
         "status", slug="github", status=403, body='{"message": "Upgrade to GitHub Pro or make it public."}'
     )
-    outcome = hub.apply(access, ActionCall("freeze", {}), sending)
+    outcome = hub.apply(access, ActionCall("freeze", {}), attempt_context)
     assert (outcome.kind, "plan" in outcome.message) == (OutcomeKind.REJECTED, True)
     simulators.update_settings("github", plan="free")
     assert get_finding_levels(hub.check(access), "plan") == {"warning"}
@@ -260,10 +270,12 @@ def test_latest_deployment_status_wins_regardless_of_order(hub: Provider, serve:
     assert hub.observe(build_access(serve(respond_by_route(routes))), call).seen is ObservedState.DESIRED
 
 
-def test_missing_deployment_is_reported(hub: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_missing_deployment_is_reported(
+    hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     call = ActionCall("deployment_status", {"environment": "moon", "state": "inactive"})
     assert "no deployment to moon" in hub.observe(access, call).summary
-    assert hub.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert hub.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
 
 
 def test_success_of_older_commit_does_not_pass_check(

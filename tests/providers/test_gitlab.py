@@ -107,24 +107,24 @@ def test_project_path_and_id_identify_same_account(
 
 
 def test_renamed_project_is_found_by_id(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("gitlab", "rename", project=PROJECT, path="motion-mavericks/apps/portal")
-    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), sending)
+    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), attempt_context)
     assert get_finding_levels(gitlab.check(access), "project") == {"ok"}
 
 
 def test_interrupted_revert_resumes_without_repeating_requests(
     gitlab: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     for fault_path in ("repository/branches", "/revert"):
         simulators.inject_fault("reset_after", slug="gitlab", path=fault_path)
-        assert gitlab.apply(access, REVERT, sending).kind is OutcomeKind.AMBIGUOUS
-        assert gitlab.observe(access, REVERT, sending).seen is ObservedState.OTHER
+        assert gitlab.apply(access, REVERT, attempt_context).kind is OutcomeKind.AMBIGUOUS
+        assert gitlab.observe(access, REVERT, attempt_context).seen is ObservedState.OTHER
     apply_successfully(gitlab, access, REVERT, second_attempt)
     assert [effect["kind"] for effect in simulators.effects("gitlab")] == [
         "create_branch",
@@ -132,15 +132,18 @@ def test_interrupted_revert_resumes_without_repeating_requests(
         "open_merge_request",
     ]
     apply_successfully(
-        gitlab, access, ActionCall("merge_pull_request", {"reverts": 47}), replace(sending, idempotency_key="merge")
+        gitlab,
+        access,
+        ActionCall("merge_pull_request", {"reverts": 47}),
+        replace(attempt_context, idempotency_key="merge"),
     )
 
 
 def test_conflicting_revert_leaves_no_branch(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("gitlab", revert_conflicts=True)
-    outcome = gitlab.apply(access, REVERT, sending)
+    outcome = gitlab.apply(access, REVERT, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "Production was not changed" in outcome.message
     assert "restore_branch" in outcome.message
@@ -148,47 +151,47 @@ def test_conflicting_revert_leaves_no_branch(
 
 
 def test_merge_waits_for_running_pipeline(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("gitlab", "propose", **HOTFIX, runs=True)
-    apply_successfully(gitlab, access, MERGE, sending)
-    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.NOT_YET
+    apply_successfully(gitlab, access, MERGE, attempt_context)
+    assert gitlab.verify(access, MERGE, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(90)
-    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.SATISFIED
+    assert gitlab.verify(access, MERGE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 @pytest.mark.parametrize("trains", [False, True])
 def test_failed_pipeline_fails_merge_verification(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, trains: bool
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, trains: bool
 ) -> None:
     simulators.update_settings("gitlab", run_status="failed", merge_trains=trains)
     simulators.run_action("gitlab", "propose", **HOTFIX, runs=True)
-    apply_successfully(gitlab, access, MERGE, sending)
+    apply_successfully(gitlab, access, MERGE, attempt_context)
     simulators.advance(90)
-    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.VIOLATED
+    assert gitlab.verify(access, MERGE, attempt_context).proof is VerificationStatus.VIOLATED
 
 
 def test_merge_rejection_reports_reason(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("gitlab", "propose", **HOTFIX)
     simulators.update_settings("gitlab", approvals=1)
-    outcome = gitlab.apply(access, MERGE, sending)
+    outcome = gitlab.apply(access, MERGE, attempt_context)
     assert (outcome.needs_operator, "not approved" in outcome.message) == (True, True)
     simulators.update_settings("gitlab", approvals=0, role="reporter")
-    assert "role of its user" in gitlab.apply(access, MERGE, sending).message
+    assert "role of its user" in gitlab.apply(access, MERGE, attempt_context).message
 
 
 def test_reset_restores_files_and_requires_backup_branch(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     reset = ActionCall("reset_branch", {"commit": "v2.30.4"})
     preview = gitlab.airlock(access, reset)
     assert preview is not None
     assert preview.loses.startswith("4 commits of main after 4be02aa")
-    assert "Nothing keeps main" in gitlab.apply(access, reset, sending).message
-    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), sending)
-    apply_successfully(gitlab, access, reset, sending)
+    assert "Nothing keeps main" in gitlab.apply(access, reset, attempt_context).message
+    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), attempt_context)
+    apply_successfully(gitlab, access, reset, attempt_context)
     project = get_project_state(simulators)
     head_commit = project["commits"][project["refs"]["heads/main"]]
     assert (head_commit["parents"][0][:7], "v2.31.0" in project["trees"][head_commit["tree"]]) == ("4be02aa", False)
@@ -199,55 +202,60 @@ def test_reset_restores_files_and_requires_backup_branch(
 
 
 def test_environment_rolls_back_to_previous_release(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     resolved = gitlab.settle(access, ROLL_BACK)
     assert resolved.parameters["commit"].startswith("4be02aa"), "the failed one in between does not count"
     rollback_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, **resolved.parameters})
-    apply_successfully(gitlab, access, rollback_call, sending)
+    apply_successfully(gitlab, access, rollback_call, attempt_context)
     simulators.advance(90)
-    assert gitlab.verify(access, rollback_call, sending).proof is VerificationStatus.SATISFIED
+    assert gitlab.verify(access, rollback_call, attempt_context).proof is VerificationStatus.SATISFIED
     health = httpx.get(f"{simulators.get_url('site')}/motion-mavericks/health").json()
     assert health["version"] == "v2.30.4", "visitors get what the job built"
 
 
 def test_failed_or_missing_deploy_job_is_reported(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     rollback_call = ActionCall(
         ROLL_BACK.action, {**ROLL_BACK.parameters, **gitlab.settle(access, ROLL_BACK).parameters}
     )
     simulators.update_settings("gitlab", run_status="failed")
-    apply_successfully(gitlab, access, rollback_call, sending)
-    assert gitlab.observe(access, rollback_call, sending).in_progress
+    apply_successfully(gitlab, access, rollback_call, attempt_context)
+    assert gitlab.observe(access, rollback_call, attempt_context).in_progress
     simulators.advance(90)
-    assert gitlab.verify(access, rollback_call, sending).proof is VerificationStatus.VIOLATED
+    assert gitlab.verify(access, rollback_call, attempt_context).proof is VerificationStatus.VIOLATED
     undeployed_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, "commit": "b18d440"})
-    assert "no job that has deployed b18d440" in gitlab.apply(access, undeployed_call, sending).message
+    assert "no job that has deployed b18d440" in gitlab.apply(access, undeployed_call, attempt_context).message
 
 
 def test_a_pipeline_gets_its_workflow_and_inputs_as_variables(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(gitlab, access, RELEASE, sending)
+    apply_successfully(gitlab, access, RELEASE, attempt_context)
     variables = {
         variable["key"]: variable["value"] for variable in get_project_state(simulators)["pipelines"][-1]["variables"]
     }
-    expected = {"WORKFLOW": "release.yml", "version": "v2.30.4", "dry": "false", "rollback_portal": sending.marker}
+    expected = {
+        "WORKFLOW": "release.yml",
+        "version": "v2.30.4",
+        "dry": "false",
+        "rollback_portal": attempt_context.marker,
+    }
     assert variables == expected
     simulators.update_settings("gitlab", variables="no_one_allowed")
-    outcome = gitlab.apply(access, RELEASE, replace(sending, marker="other"))
+    outcome = gitlab.apply(access, RELEASE, replace(attempt_context, marker="other"))
     assert (outcome.kind, "minimum role" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert get_finding_levels(gitlab.check(access), "variables") == {"warning"}
 
 
 def test_success_of_other_workflow_does_not_pass_check(
-    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("gitlab", run_status="failed")
     simulators.run_action("gitlab", "commit", project=PROJECT, message="Breaks the deployment")
     simulators.update_settings("gitlab", run_status="success")
-    apply_successfully(gitlab, access, RELEASE, sending)
+    apply_successfully(gitlab, access, RELEASE, attempt_context)
     simulators.advance(90)
     assert gitlab.examine(access, ActionCall("workflow_run", {"workflow": "deploy.yml"})).holds is False
 

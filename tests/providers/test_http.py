@@ -78,7 +78,7 @@ def test_tls_verifies_hostname_when_connecting_to_pinned_ip(
             http_client.send(https_request, Limits(policy=policy))
 
 
-def test_revoked_permit_raises_not_sent(serve: Serve, sending: AttemptContext) -> None:
+def test_revoked_permit_raises_not_sent(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(200, {}))
     request_counts: list[int] = []
 
@@ -150,7 +150,7 @@ def test_timeout_raises_response_lost(serve: Serve) -> None:
 def test_slow_response_cannot_outlast_deadline(start: bytes, serve: Serve) -> None:
     stop = threading.Event()
 
-    def drip(seen: RawRequest, connection: socket.socket) -> None:
+    def drip(raw_request: RawRequest, connection: socket.socket) -> None:
         connection.sendall(start or b"HTTP/1.1 200 OK\r\nX: ")
         while not stop.wait(0.05):
             connection.sendall(b"a")
@@ -204,7 +204,7 @@ def test_base_url_path_prefix_is_preserved(serve: Serve) -> None:
     assert server.requests[0].target == "/a/b/v1/x?q=a%20b%26c"
 
 
-def test_mutating_request_is_never_retried(serve: Serve, sending: AttemptContext) -> None:
+def test_mutating_request_is_never_retried(serve: Serve, attempt_context: AttemptContext) -> None:
     for respond in (
         reset_connection,
         respond_with(500, {}),
@@ -213,7 +213,7 @@ def test_mutating_request_is_never_retried(serve: Serve, sending: AttemptContext
     ):
         server = serve(respond_in_sequence(respond, respond_with_bytes(OK_RESPONSE)))
         with contextlib.suppress(ResponseLostError):
-            API.mutate(ConnectionConfig(server.url, {}, {"token": CANARY}), sending, "POST", "/")
+            API.mutate(ConnectionConfig(server.url, {}, {"token": CANARY}), attempt_context, "POST", "/")
         assert len(server.requests) == 1
         assert server.requests[0].headers["x-attempt-id"] == "attempt-1"
 

@@ -51,7 +51,7 @@ def set_call(**observed: Any) -> ActionCall:
 
 
 def test_set_disables_several_flags_in_one_verified_request(
-    http: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    http: Provider, connect: Connect, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     access = connect("http")
     before = http.observe(access, SET)
@@ -59,9 +59,9 @@ def test_set_disables_several_flags_in_one_verified_request(
         ObservedState.OTHER,
         {"/splitViewLayout/enabled": True, "/aiSummarization/enabled": True},
     )
-    assert http.verify(access, SET, sending).proof is VerificationStatus.NOT_YET
-    assert http.apply(access, SET, sending).kind is OutcomeKind.SUCCEEDED
-    assert http.verify(access, SET, sending).proof is VerificationStatus.SATISFIED
+    assert http.verify(access, SET, attempt_context).proof is VerificationStatus.NOT_YET
+    assert http.apply(access, SET, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert http.verify(access, SET, attempt_context).proof is VerificationStatus.SATISFIED
     assert len(simulators.journal("http")) == 1
     assert http.action("set").idempotency_class is IdempotencyClass.ABSOLUTE
     assert http.action("send").idempotency_class is IdempotencyClass.UNREPEATABLE
@@ -88,10 +88,16 @@ def test_set_disables_several_flags_in_one_verified_request(
     ],
 )
 def test_outcome_follows_success_condition(
-    success: Any, status: int, body: Any, kind: OutcomeKind, http: Provider, serve: Serve, sending: AttemptContext
+    success: Any,
+    status: int,
+    body: Any,
+    kind: OutcomeKind,
+    http: Provider,
+    serve: Serve,
+    attempt_context: AttemptContext,
 ) -> None:
     server = serve(respond_with(status, body))
-    outcome = http.apply(build_access(server), send_call(success), sending)
+    outcome = http.apply(build_access(server), send_call(success), attempt_context)
     assert outcome.kind is kind, outcome.message
     assert len(server.requests) == 1
 
@@ -166,12 +172,12 @@ INVALID_PARAMETERS = [
 
 @pytest.mark.parametrize("change", INVALID_PARAMETERS, ids=str)
 def test_invalid_condition_is_rejected_before_any_request(
-    change: dict[str, Any], http: Provider, serve: Serve, sending: AttemptContext
+    change: dict[str, Any], http: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(respond_with(200, {}))
     call = replace(SET, parameters={**SET.parameters, **change})
     assert len(http.problems(call)) == 1
-    assert http.apply(build_access(server), call, sending).kind is OutcomeKind.REJECTED
+    assert http.apply(build_access(server), call, attempt_context).kind is OutcomeKind.REJECTED
     assert server.requests == []
 
 
@@ -251,13 +257,13 @@ DISALLOWED_URLS = [
 
 @pytest.mark.parametrize("base_url", DISALLOWED_URLS)
 def test_ssrf_guard_blocks_actions_observations_and_checks(
-    base_url: str, http: Provider, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
+    base_url: str, http: Provider, attempt_context: AttemptContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     with pytest.raises(egress_policy.AddressNotAllowedError):
         egress_policy.validate_url(base_url, egress_policy.EgressPolicy())
     access = ConnectionConfig(base_url, {}, {"headers": {"X-Key": CANARY}})
-    outcome = http.apply(access, SET, sending)
+    outcome = http.apply(access, SET, attempt_context)
     assert outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
     assert http.observe(access, SET).seen is ObservedState.UNREADABLE
     assert http.examine(access, ActionCall("check", {"path": "/"})).holds is None

@@ -29,11 +29,11 @@ def request_call(method: str = "POST", path: str = "/hook", **parameters: object
 
 @pytest.mark.parametrize("headers", [{"X-Key": "secret-123"}, '{"X-Key": "secret-123"}'])
 def test_request_is_sent_as_declared(
-    headers: object, http_request: Provider, serve: Serve, sending: AttemptContext
+    headers: object, http_request: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(respond_with(204))
     access = ConnectionConfig(f"{server.url}/base", {}, {"headers": headers})
-    outcome = http_request.apply(access, request_call("PUT", "/x?y=1", json={"a": [1]}), sending)
+    outcome = http_request.apply(access, request_call("PUT", "/x?y=1", json={"a": [1]}), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     (request,) = server.requests
     assert (request.method, request.target) == ("PUT", "/base/x?y=1")
@@ -41,23 +41,23 @@ def test_request_is_sent_as_declared(
     assert request.json() == {"a": [1]}
 
 
-def test_headers_and_body_are_optional(http_request: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_headers_and_body_are_optional(http_request: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(200))
     assert (
-        http_request.apply(ConnectionConfig(server.url, {}, {}), request_call("GET"), sending).kind
+        http_request.apply(ConnectionConfig(server.url, {}, {}), request_call("GET"), attempt_context).kind
         is OutcomeKind.SUCCEEDED
     )
     assert server.requests[0].body == b""
 
 
 def test_lost_response_is_ambiguous_and_unobservable(
-    http_request: Provider, serve: Serve, sending: AttemptContext
+    http_request: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     access = ConnectionConfig(serve(reset_connection).url, {}, {})
-    assert http_request.apply(access, request_call(), sending).kind is OutcomeKind.AMBIGUOUS
+    assert http_request.apply(access, request_call(), attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert http_request.observe(access, request_call()).seen is ObservedState.UNREADABLE
     assert http_request.action("request").idempotency_class is IdempotencyClass.UNREPEATABLE
-    assert http_request.verify(access, request_call(), sending).proof is VerificationStatus.SATISFIED
+    assert http_request.verify(access, request_call(), attempt_context).proof is VerificationStatus.SATISFIED
 
 
 @pytest.mark.parametrize(
@@ -69,17 +69,17 @@ def test_lost_response_is_ambiguous_and_unobservable(
     ],
 )
 def test_invalid_method_or_path_is_rejected(
-    method: str, path: str, http_request: Provider, serve: Serve, sending: AttemptContext
+    method: str, path: str, http_request: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(respond_with(200))
-    outcome = http_request.apply(ConnectionConfig(server.url, {}, {}), request_call(method, path), sending)
+    outcome = http_request.apply(ConnectionConfig(server.url, {}, {}), request_call(method, path), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert server.requests == []
 
 
-def test_malformed_headers_are_reported(http_request: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_malformed_headers_are_reported(http_request: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     access = ConnectionConfig(serve(respond_with(200)).url, {}, {"headers": "not json"})
-    outcome = http_request.apply(access, request_call(), sending)
+    outcome = http_request.apply(access, request_call(), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "headers" in outcome.message
     assert http_request.check(access)[0].level == "error"

@@ -65,18 +65,18 @@ def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
 def test_created_object_is_found_after_lost_response(
-    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, call: ActionCall
+    jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, call: ActionCall
 ) -> None:
-    assert jira.observe(access, call, sending).seen is ObservedState.OTHER
+    assert jira.observe(access, call, attempt_context).seen is ObservedState.OTHER
     simulators.inject_fault("reset_after", slug="jira")
-    assert jira.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
-    assert jira.verify(access, call, sending).proof is VerificationStatus.SATISFIED
-    other_marker_state = jira.observe(access, call, replace(sending, marker="other")).seen
+    assert jira.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    assert jira.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
+    other_marker_state = jira.observe(access, call, replace(attempt_context, marker="other")).seen
     assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
 
 def test_issue_is_created_with_all_fields(
-    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     fields = {
         "description": "**Since** v2.31.0",
@@ -86,7 +86,10 @@ def test_issue_is_created_with_all_fields(
     }
     assignee_email = "technical-lead@motion-mavericks.example"
     outcome = apply_successfully(
-        jira, access, ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email}), sending
+        jira,
+        access,
+        ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email}),
+        attempt_context,
     )
     issue = get_issue(simulators, 13)
     assert (outcome.external_url, outcome.evidence["issue"]) == (f"{access.base_url}/browse/MOT-13", "MOT-13")
@@ -96,10 +99,10 @@ def test_issue_is_created_with_all_fields(
 
 
 def test_status_is_matched_in_localised_workflow(
-    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("jira", language="de", asks_resolution=True)
-    apply_successfully(jira, access, set_status_call("Done"), sending)
+    apply_successfully(jira, access, set_status_call("Done"), attempt_context)
     assert jira.observe(access, set_status_call("fertig")).identity == {"status": "Fertig"}
     assert get_issue(simulators, 12)["resolution"] == "2", "done, and not dropped"
     assert jira.examine(access, ActionCall("issue_status", set_status_call("Closed").parameters)).holds is True
@@ -110,17 +113,17 @@ def test_status_is_matched_in_localised_workflow(
 
 
 def test_missing_required_field_is_reported_before_any_mutation(
-    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("jira", wants_team=True)
     assert get_finding_levels(jira.check(access), "fields") == {"error"}
-    outcome = jira.apply(access, CREATE, sending)
+    outcome = jira.apply(access, CREATE, attempt_context)
     assert (outcome.kind, "Team (customfield_10001)" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("jira") == []
     settings: Any = {**access.settings, "fields": {"team": "Portal"}}
     configured_access = replace(access, settings=settings)
     assert {finding.level for finding in jira.check(configured_access)} == {"ok"}
-    apply_successfully(jira, configured_access, CREATE, sending)
+    apply_successfully(jira, configured_access, CREATE, attempt_context)
 
 
 def test_preflight_reports_wrong_edition_and_missing_permissions(

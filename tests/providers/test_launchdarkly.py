@@ -38,14 +38,14 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def test_each_part_switches_one_flag(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     before = launchdarkly.observe(access, OFF)
     assert before.identity == dict.fromkeys(FLAGS, True)
-    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert launchdarkly.observe(access, FIRST_FLAG_OFF).seen is ObservedState.DESIRED
     assert launchdarkly.observe(access, OFF).seen is ObservedState.OTHER
-    launchdarkly.apply(access, SECOND_FLAG_OFF, sending)
+    launchdarkly.apply(access, SECOND_FLAG_OFF, attempt_context)
     assert launchdarkly.observe(access, OFF).seen is ObservedState.DESIRED
     assert len(simulators.journal("launchdarkly")) == 2
     assert launchdarkly.inverse_of(OFF, before) == ActionCall("flags_on", {"flags": FLAGS})
@@ -61,32 +61,32 @@ def test_inverse_restores_only_changed_flags(
 
 
 def test_empty_flag_list_is_a_no_op(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     empty_call = ActionCall("flags_off", {"flags": []})
     assert launchdarkly.problems(empty_call) == []
     assert launchdarkly.observe(access, empty_call).seen is ObservedState.DESIRED
-    assert launchdarkly.apply(access, empty_call, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, empty_call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert simulators.journal("launchdarkly") == []
 
 
 def test_several_flags_are_never_sent_in_one_request(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert launchdarkly.apply(access, OFF, sending).kind is OutcomeKind.REJECTED
+    assert launchdarkly.apply(access, OFF, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("launchdarkly") == []
 
 
 def test_required_approval_is_requested_once_and_needs_operator(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("launchdarkly", requires_approval=True)
-    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     assert (outcome.kind, outcome.needs_operator, outcome.status) == (OutcomeKind.REJECTED, True, 405)
     assert "was not changed" in outcome.message
     assert "adopt" in outcome.message
     assert "has asked for it there: The approval request “Rolling back because of INC-1” waits" in outcome.message
-    launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     approval_requests = [effect for effect in simulators.effects("launchdarkly") if effect["kind"] == "ask_approval"]
     assert len(approval_requests) == 1, "once, however often it is tried"
 
@@ -94,7 +94,7 @@ def test_required_approval_is_requested_once_and_needs_operator(
 def test_existing_approval_request_is_reported_and_never_applied(
     launchdarkly: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
@@ -103,7 +103,7 @@ def test_existing_approval_request_is_reported_and_never_applied(
     requests_path = f"/projects/portal/flags/{FLAGS[0]}/environments/production/approval-requests"
     for kind in ("turnFlagOn", "turnFlagOff"):
         response = client("POST", requests_path, {"description": f"INC-1 {kind}", "instructions": [{"kind": kind}]})
-    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     assert "“INC-1 turnFlagOff” waits there for a review" in outcome.message
     simulators.run_action("launchdarkly", "approve", request=response.json()["_id"])
     outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt)
@@ -124,7 +124,12 @@ def test_existing_approval_request_is_reported_and_never_applied(
     ],
 )
 def test_approval_required_responses_need_operator(
-    status: int, message: str, needs_operator: bool, launchdarkly: Provider, serve: Serve, sending: AttemptContext
+    status: int,
+    message: str,
+    needs_operator: bool,
+    launchdarkly: Provider,
+    serve: Serve,
+    attempt_context: AttemptContext,
 ) -> None:
     server = serve(
         respond_by_route({"PATCH /api/v2/flags/p/f": respond_with(status, {"code": "x", "message": message})})
@@ -132,24 +137,24 @@ def test_approval_required_responses_need_operator(
     raw_access = ConnectionConfig(
         server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
     )
-    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, needs_operator)
     assert ("adopt this step" in outcome.message) is needs_operator
     assert sum(request.method == "PATCH" for request in server.requests) == 1
 
 
 def test_scheduled_change_warns_but_does_not_block(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("launchdarkly", scheduled=[FLAGS[0]])
     ((level, text),) = launchdarkly.settle(access, OFF).notes
     assert level == "warning"
     assert text.startswith(f"A change of {FLAGS[0]} is scheduled at LaunchDarkly: it turns it on on ")
-    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_restore_targeting_restores_rollout_and_has_inverse(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     half_rollout = {"rollout": {"variations": [{"variation": 0, "weight": 50_000}, {"variation": 1, "weight": 50_000}]}}
     rules = [{"_id": "r1", "clauses": [], "variation": 1, "trackEvents": False}]
@@ -160,7 +165,7 @@ def test_restore_targeting_restores_rollout_and_has_inverse(
     call = ActionCall("restore_targeting", {"flag": FLAGS[0], **resolved.parameters})
     before = launchdarkly.observe(access, call)
     assert "fallthrough, rules differ from version 8" in before.summary
-    assert launchdarkly.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert launchdarkly.observe(access, call).seen is ObservedState.DESIRED
     undo = launchdarkly.inverse_of(call, before)
     assert undo == ActionCall("restore_targeting", {"flag": FLAGS[0], "version": 9})
@@ -168,7 +173,7 @@ def test_restore_targeting_restores_rollout_and_has_inverse(
 
 
 def test_retry_delay_comes_from_rate_limit_header(
-    launchdarkly: Provider, serve: Serve, sending: AttemptContext
+    launchdarkly: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     in_four_seconds = str(int((time.time() + 4) * 1000))
     headers = {"X-Ratelimit-Route-Remaining": "0", "X-Ratelimit-Reset": in_four_seconds}
@@ -176,7 +181,7 @@ def test_retry_delay_comes_from_rate_limit_header(
     raw_access = ConnectionConfig(
         server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
     )
-    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert 1 < (outcome.retry_after_seconds or 0) <= 4
 
@@ -184,20 +189,22 @@ def test_retry_delay_comes_from_rate_limit_header(
 def test_conflict_is_retryable(
     launchdarkly: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.update_settings("launchdarkly", conflicts=1)
-    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert outcome.retry_after_seconds is not None
     assert launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt).kind is OutcomeKind.SUCCEEDED
 
 
-def test_an_unknown_flag_is_named(launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_an_unknown_flag_is_named(
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     call = ActionCall("flags_off", {"flags": ["ghost"]}, part="ghost")
-    outcome = launchdarkly.apply(access, call, sending)
+    outcome = launchdarkly.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "ghost" in outcome.message
     observation = launchdarkly.observe(access, call)
@@ -206,14 +213,14 @@ def test_an_unknown_flag_is_named(launchdarkly: Provider, access: ConnectionConf
 
 
 def test_request_uses_bare_token_and_semantic_patch(
-    launchdarkly: Provider, serve: Serve, sending: AttemptContext
+    launchdarkly: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     flag = {"key": "f", "environments": {"production": {"on": False}}}
     server = serve(respond_by_route({"PATCH /api/v2/flags/p/f": respond_with(200, flag)}))
     raw_access = ConnectionConfig(
         server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
     )
-    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     (request,) = server.requests
     assert request.headers["authorization"] == "api-1234567"
@@ -221,7 +228,7 @@ def test_request_uses_bare_token_and_semantic_patch(
     assert request.headers["content-type"] == "application/json; domain-model=launchdarkly.semanticpatch"
     assert request.json() == {
         "environmentKey": "production",
-        "comment": sending.reason,
+        "comment": attempt_context.reason,
         "instructions": [{"kind": "turnFlagOff"}],
     }
 
@@ -231,14 +238,15 @@ def test_request_uses_bare_token_and_semantic_patch(
     [{"key": "other"}, {}, [], {"key": "f", "environments": {"production": {"on": True}}}],
 )
 def test_mismatched_response_is_ambiguous(
-    flag: object, launchdarkly: Provider, serve: Serve, sending: AttemptContext
+    flag: object, launchdarkly: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(respond_with(200, flag))
     raw_access = ConnectionConfig(
         server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
     )
     assert (
-        launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending).kind is OutcomeKind.AMBIGUOUS
+        launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), attempt_context).kind
+        is OutcomeKind.AMBIGUOUS
     )
 
 
@@ -278,23 +286,23 @@ def test_preflight_reports_token_role(
 
 
 def test_approval_tag_causes_warning_and_needs_operator(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("launchdarkly", approval_tags=["release"])
     (warning,) = [finding for finding in launchdarkly.check(access) if finding.code == "approvals"]
     assert "release" in warning.message
-    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).needs_operator
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context).needs_operator
 
 
 def test_flag_state_check_passes_only_when_all_flags_are_off(
-    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("flag_state", {"flags": FLAGS, "state": "off"})
     assert launchdarkly.examine(access, call).holds is False
-    launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     partial_result = launchdarkly.examine(access, call)
     assert (partial_result.holds, [mark for mark, _ in partial_result.readings]) == (False, ["done", "failed"])
-    launchdarkly.apply(access, SECOND_FLAG_OFF, sending)
+    launchdarkly.apply(access, SECOND_FLAG_OFF, attempt_context)
     final_result = launchdarkly.examine(access, call)
     assert final_result.holds is True
     assert final_result.readings[0] == ("done", f"{FLAGS[0]} is off, serves off")

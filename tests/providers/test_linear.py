@@ -85,31 +85,33 @@ def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
     return {finding.level for finding in findings if finding.code == code}
 
 
-def test_all_attempts_of_step_derive_same_uuid4(sending: AttemptContext, second_attempt: AttemptContext) -> None:
-    assert derive_entity_id(sending) == derive_entity_id(second_attempt)
-    assert uuid.UUID(derive_entity_id(sending)).version == 4
-    assert uuid.UUID(derive_entity_id(sending)).variant == uuid.RFC_4122
-    assert derive_entity_id(replace(sending, idempotency_key="other")) != derive_entity_id(sending)
+def test_all_attempts_of_step_derive_same_uuid4(
+    attempt_context: AttemptContext, second_attempt: AttemptContext
+) -> None:
+    assert derive_entity_id(attempt_context) == derive_entity_id(second_attempt)
+    assert uuid.UUID(derive_entity_id(attempt_context)).version == 4
+    assert uuid.UUID(derive_entity_id(attempt_context)).variant == uuid.RFC_4122
+    assert derive_entity_id(replace(attempt_context, idempotency_key="other")) != derive_entity_id(attempt_context)
 
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
 def test_retried_attempt_creates_no_duplicate(
     linear: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
     call: ActionCall,
 ) -> None:
     simulators.update_settings("linear", upserts_links=False)
-    assert linear.observe(access, call, sending).seen is ObservedState.OTHER
+    assert linear.observe(access, call, attempt_context).seen is ObservedState.OTHER
     simulators.inject_fault("reset_after", slug="linear")
-    assert linear.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
+    assert linear.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
     outcome = apply_successfully(linear, access, call, second_attempt)
     assert "already" in outcome.message
     assert len(simulators.effects("linear")) == 1
     assert linear.verify(access, call, second_attempt).proof is VerificationStatus.SATISFIED
-    assert linear.observe(access, call, replace(sending, idempotency_key="other")).seen is (
+    assert linear.observe(access, call, replace(attempt_context, idempotency_key="other")).seen is (
         ObservedState.DESIRED if call is LINK else ObservedState.OTHER
     )
 
@@ -117,26 +119,26 @@ def test_retried_attempt_creates_no_duplicate(
 def test_link_to_same_url_is_updated(
     linear: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
-    apply_successfully(linear, access, LINK, sending)
+    apply_successfully(linear, access, LINK, attempt_context)
     apply_successfully(linear, access, LINK, replace(second_attempt, idempotency_key="other"))
     assert len(get_workspace_state(simulators)["attachments"]) == 1
 
 
 def test_issue_is_created_with_all_fields(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    linear: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     fields = {"description": "**Since** v2.31.0", "priority": "urgent", "status": "in progress", "labels": ["Incident"]}
     assignee_email = "technical-lead@motion-mavericks.example"
     call = ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email})
-    outcome = apply_successfully(linear, access, call, sending)
+    outcome = apply_successfully(linear, access, call, attempt_context)
     assert (outcome.evidence["identifier"], outcome.external_url[-14:]) == ("MOT-13", "s/issue/MOT-13")
     (created_issue,) = (issue for issue in get_workspace_state(simulators)["issues"].values() if issue["number"] == 13)
     assert (created_issue["id"], created_issue["priority"], created_issue["description"]) == (
-        derive_entity_id(sending),
+        derive_entity_id(attempt_context),
         1,
         "**Since** v2.31.0",
     )
@@ -147,21 +149,25 @@ def test_issue_is_created_with_all_fields(
 
 @pytest.mark.parametrize("fields", [{"labels": ["nonsense"]}, {"assignee": "nobody@x.example"}, {"status": "Shipped"}])
 def test_unknown_label_assignee_or_status_is_rejected_before_any_mutation(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, fields: dict[str, Any]
+    linear: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+    fields: dict[str, Any],
 ) -> None:
-    outcome = linear.apply(access, ActionCall("create_issue", {**CREATE.parameters, **fields}), sending)
+    outcome = linear.apply(access, ActionCall("create_issue", {**CREATE.parameters, **fields}), attempt_context)
     assert (outcome.kind, "Nothing was sent" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("linear") == []
 
 
 def test_inverse_restores_previous_status(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    linear: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     inverse = linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE))
     assert inverse == ActionCall("set_status", {"issue": "MOT-12", "status": "Todo"})
-    apply_successfully(linear, access, SET_DONE, sending)
+    apply_successfully(linear, access, SET_DONE, attempt_context)
     assert linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE)) is None, "it was done before"
-    apply_successfully(linear, access, inverse, sending)
+    apply_successfully(linear, access, inverse, attempt_context)
     assert linear.observe(access, SET_DONE).identity == {"status": "Todo"}
     assert linear.inverse_of(CREATE, linear.observe(access, CREATE)) is None
 
@@ -180,12 +186,12 @@ def test_unknown_status_error_lists_valid_statuses(linear: Provider, access: Con
 
 
 def test_missing_issue_is_unreadable_and_rejected(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    linear: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("linear", "remove", identifier="MOT-12")
     for call in (COMMENT, LINK, SET_DONE):
         assert linear.observe(access, call).seen is ObservedState.UNREADABLE
-        assert linear.apply(access, call, sending).kind is OutcomeKind.REJECTED
+        assert linear.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("linear") == []
 
 
@@ -225,14 +231,14 @@ def test_issue_status_check_compares_current_status(
 def test_outcome_follows_error_type_not_http_status(
     linear: Provider,
     serve: Serve,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     status: int,
     error_type: str,
     extensions: dict[str, str],
     expected_outcome: OutcomeKind,
 ) -> None:
     server = serve_graphql(serve, graphql_error(status, error_type, **extensions), teams=TEAM)
-    assert linear.apply(build_access(server), CREATE, sending).kind is expected_outcome
+    assert linear.apply(build_access(server), CREATE, attempt_context).kind is expected_outcome
     assert sum(request.json()["query"].startswith("mutation") for request in server.requests) == 1
 
 
@@ -246,22 +252,22 @@ def test_outcome_follows_error_type_not_http_status(
     ],
 )
 def test_unconfirmed_mutation_is_ambiguous(
-    linear: Provider, serve: Serve, sending: AttemptContext, payload: Any
+    linear: Provider, serve: Serve, attempt_context: AttemptContext, payload: Any
 ) -> None:
     server = serve_graphql(serve, respond_with(200, {"data": {"issueCreate": payload}}), teams=TEAM)
-    assert linear.apply(build_access(server), CREATE, sending).kind is OutcomeKind.AMBIGUOUS
+    assert linear.apply(build_access(server), CREATE, attempt_context).kind is OutcomeKind.AMBIGUOUS
 
 
 def test_user_facing_error_message_is_shown(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    linear: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("linear", issue_limit=2)
-    outcome = linear.apply(access, CREATE, sending)
+    outcome = linear.apply(access, CREATE, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "You've reached the issue limit" in outcome.message
     assert get_finding_levels(linear.check(access), "plan") == {"warning"}
     simulators.update_settings("linear", rights="read", issue_limit=None)
-    assert "scope: `write`" in linear.apply(access, CREATE, sending).message
+    assert "scope: `write`" in linear.apply(access, CREATE, attempt_context).message
 
 
 @pytest.mark.parametrize("unit", [1, 1000])
@@ -277,10 +283,10 @@ def test_rate_limit_reset_is_parsed_in_seconds_and_milliseconds(unit: int) -> No
 
 @pytest.mark.parametrize("unit", ["ms", "s"])
 def test_rate_limit_before_mutation_is_retried_later(
-    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, unit: str
+    linear: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, unit: str
 ) -> None:
     simulators.update_settings("linear", requests_left=0, reset_in=unit)
-    assert linear.apply(access, CREATE, sending).kind is OutcomeKind.RETRY_LATER
+    assert linear.apply(access, CREATE, attempt_context).kind is OutcomeKind.RETRY_LATER
     assert linear.observe(access, SET_DONE).seen is ObservedState.UNREADABLE
     assert simulators.journal("linear") == []
 

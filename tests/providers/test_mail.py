@@ -42,11 +42,11 @@ def send_email(access: ConnectionConfig, attempt: AttemptContext, *recipients: s
 
 
 def test_each_recipient_gets_own_email_and_retry_reuses_message_id(
-    access: ConnectionConfig, server: MailServer, sending: AttemptContext, second_attempt: AttemptContext
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext, second_attempt: AttemptContext
 ) -> None:
     unsubscribe_url = "https://portal.example/leave/1"
     outcome = send_email(
-        access, sending, ADA, BO, html="<p>We know.</p>", unsubscribe=[unsubscribe_url, unsubscribe_url]
+        access, attempt_context, ADA, BO, html="<p>We know.</p>", unsubscribe=[unsubscribe_url, unsubscribe_url]
     )
     assert (outcome.kind, outcome.message) == (OutcomeKind.SUCCEEDED, "Own mail took all 2 mails.")
     first_email, second_email = server.mails
@@ -70,40 +70,42 @@ def test_list_unsubscribe_header_is_not_folded_or_encoded() -> None:
 
 
 def test_rejected_recipients_are_reported_with_accepted_ones(
-    access: ConnectionConfig, server: MailServer, sending: AttemptContext
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
 ) -> None:
-    outcome = send_email(access, sending, ADA, UNKNOWN_RECIPIENT, BO)
+    outcome = send_email(access, attempt_context, ADA, UNKNOWN_RECIPIENT, BO)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert "took 2 of 3 mails. Not to gone@harbour.example (550 no such mailbox)." in outcome.message
     assert outcome.evidence == {"taken": [ADA, BO], "gone": [UNKNOWN_RECIPIENT]}
-    all_rejected = send_email(access, sending, UNKNOWN_RECIPIENT)
+    all_rejected = send_email(access, attempt_context, UNKNOWN_RECIPIENT)
     assert (all_rejected.kind, all_rejected.status) == (OutcomeKind.REJECTED, 550)
 
 
 def test_deferred_recipient_is_retried_only_if_none_was_accepted(
-    access: ConnectionConfig, server: MailServer, sending: AttemptContext
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
 ) -> None:
     server.answers = {b"<bo": "451 greylisted, come back"}
-    outcome = send_email(access, sending, ADA, BO)
+    outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [ADA])
     assert "and to nobody else" in outcome.message
-    single_outcome = send_email(access, sending, BO)
+    single_outcome = send_email(access, attempt_context, BO)
     assert (single_outcome.kind, single_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 60)
 
 
 def test_disconnect_after_message_data_is_ambiguous(
-    access: ConnectionConfig, server: MailServer, sending: AttemptContext
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
 ) -> None:
     server.breaks_off = True
-    outcome = send_email(access, sending, ADA, BO)
+    outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [])
     assert "while it took the one to ada@harbour.example" in outcome.message
     assert "Bo Öst" in outcome.message
     assert len(server.mails) == 1
 
 
-def test_revoked_permit_sends_nothing(access: ConnectionConfig, server: MailServer, sending: AttemptContext) -> None:
-    assert send_email(access, replace(sending, permit=lambda: False), ADA).kind is OutcomeKind.RETRY_LATER
+def test_revoked_permit_sends_nothing(
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
+) -> None:
+    assert send_email(access, replace(attempt_context, permit=lambda: False), ADA).kind is OutcomeKind.RETRY_LATER
     assert server.mails == []
 
 
@@ -113,7 +115,7 @@ def test_password_is_sent_only_over_tls_and_never_logged(
     kind: OutcomeKind,
     access: ConnectionConfig,
     server: MailServer,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     log: list[str],
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -126,7 +128,7 @@ def test_password_is_sent_only_over_tls_and_never_logged(
     server.certificate.load_cert_chain(file := write_certificate(tmp_path, "127.0.0.1"))
     assert "certificate" in MAIL.check(login_access)[0].message, "a certificate that nobody vouches for is not believed"
     monkeypatch.setenv("SSL_CERT_FILE", str(file))
-    outcome = send_email(login_access, sending, ADA)
+    outcome = send_email(login_access, attempt_context, ADA)
     assert outcome.kind is kind, outcome.message
     assert {finding.level for finding in MAIL.check(login_access)} == (
         {"ok"} if kind is OutcomeKind.SUCCEEDED else {"error"}
@@ -141,10 +143,10 @@ def test_preflight_reports_rejected_sender(access: ConnectionConfig, server: Mai
 
 
 def test_disallowed_host_is_never_contacted(
-    access: ConnectionConfig, server: MailServer, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
+    access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    outcome = send_email(access, sending, ADA)
+    outcome = send_email(access, attempt_context, ADA)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "Address not allowed" in outcome.message
     assert server.mails == []

@@ -52,21 +52,21 @@ def get_project_state(simulators: Simulators) -> dict[str, Any]:
 
 
 def test_restore_preserves_previous_state_and_waits_for_operations(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("restore", {"time": iso_time_ago(hours=1)})
     assert "v2_31_0" in get_project_state(simulators)["schema"]
-    outcome = neon.apply(access, call, sending)
+    outcome = neon.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert (len(outcome.evidence["operations"]), outcome.evidence["kept"]) == (4, PRESERVED_BRANCH)
-    observation = neon.observe(access, call, sending)
+    observation = neon.observe(access, call, attempt_context)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
     simulators.advance(OPERATIONS_SECONDS / 2)
-    verification = neon.verify(access, call, sending)
+    verification = neon.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert {mark for mark, _ in verification.readings} == {"done", "running"}
     simulators.advance(OPERATIONS_SECONDS / 2)
-    verification = neon.verify(access, call, sending)
+    verification = neon.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert len(verification.readings) == 4
     after = get_project_state(simulators)
@@ -78,12 +78,12 @@ def test_restore_preserves_previous_state_and_waits_for_operations(
 def test_retried_restore_is_not_started_twice(
     neon: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.inject_fault("reset_after", slug="neon")
-    assert neon.apply(access, RESTORE_TO_LSN, sending).kind is OutcomeKind.AMBIGUOUS
+    assert neon.apply(access, RESTORE_TO_LSN, attempt_context).kind is OutcomeKind.AMBIGUOUS
     retry_outcome = neon.apply(access, RESTORE_TO_LSN, second_attempt)
     assert retry_outcome.kind is OutcomeKind.SUCCEEDED
     assert PRESERVED_BRANCH in retry_outcome.message
@@ -91,11 +91,11 @@ def test_retried_restore_is_not_started_twice(
 
 
 def test_restoring_preserved_branch_also_preserves_current_state(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
-    second_attempt = replace(sending, marker="rp-marker-2")
+    second_attempt = replace(attempt_context, marker="rp-marker-2")
     preview = neon.airlock(access, RESTORE_PRESERVED)
     assert preview is not None
     assert preview.refusals == ()
@@ -108,16 +108,16 @@ def test_restoring_preserved_branch_also_preserves_current_state(
 
 
 def test_preserved_branch_can_be_restored_to_earlier_time(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    neon.apply(access, ActionCall("restore", {"time": iso_time_ago(minutes=1)}), sending)
+    neon.apply(access, ActionCall("restore", {"time": iso_time_ago(minutes=1)}), attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
     assert "v2_31_0" in get_project_state(simulators)["schema"], "not far enough"
     earlier_restore = ActionCall("restore_preserved", {"preserved": PRESERVED_BRANCH, "time": iso_time_ago(hours=1)})
     preview = neon.airlock(access, earlier_restore)
     assert preview is not None
     assert preview.lost_from is not None
-    second_attempt = replace(sending, marker="rp-marker-2")
+    second_attempt = replace(attempt_context, marker="rp-marker-2")
     assert neon.apply(access, earlier_restore, second_attempt).kind is OutcomeKind.SUCCEEDED
     simulators.advance(OPERATIONS_SECONDS)
     assert neon.verify(access, earlier_restore, second_attempt).proof is VerificationStatus.SATISFIED
@@ -130,7 +130,7 @@ def test_preserved_branch_can_be_restored_to_earlier_time(
 
 
 def test_snapshot_restore_replaces_branch_and_preserves_previous_state(
-    neon: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    neon: Provider, connect: Connect, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     access = connect("neon", settings={"branch_id": "br-main-motion-mavericks"})
     simulators.run_action("neon", "snapshot", organisation="motion-mavericks", name="nightly", seconds_ago=3600)
@@ -139,30 +139,30 @@ def test_snapshot_restore_replaces_branch_and_preserves_previous_state(
     preview = neon.airlock(access, call)
     assert preview is not None
     assert (preview.lost_from, preview.refusals) == (backup.made_at, ())
-    first_outcome = neon.apply(access, call, sending)
+    first_outcome = neon.apply(access, call, attempt_context)
     assert (first_outcome.kind, first_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 2)
     assert "v2_31_0" in get_project_state(simulators)["schema"], "nothing has changed for applications yet"
     simulators.advance(3)
-    assert neon.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert neon.observe(access, call, sending).in_progress
+    assert neon.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert neon.observe(access, call, attempt_context).in_progress
     simulators.advance(OPERATIONS_SECONDS)
-    assert neon.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
     assert "v2_31_0" not in get_project_state(simulators)["schema"]
-    assert neon.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED, "and is not done twice"
+    assert neon.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "and is not done twice"
     assert len(simulators.effects("neon")) == 2
     for branch_id in ("br-main-motion-mavericks", "main", ""):
         observation = neon.observe(connect("neon", settings={"branch_id": branch_id}), RESTORE_TO_LSN)
         assert observation.readings["branch"] == "main", "the branch with the new id counts from now on"
-    second_attempt = replace(sending, marker="rp-marker-2")
+    second_attempt = replace(attempt_context, marker="rp-marker-2")
     assert neon.apply(access, RESTORE_PRESERVED, second_attempt).kind is OutcomeKind.SUCCEEDED
     assert "v2_31_0" in get_project_state(simulators)["schema"]
 
 
 def test_missing_or_ambiguous_snapshot_is_rejected(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("restore_snapshot", {"snapshot": "nightly"})
-    assert "no snapshot “nightly”" in neon.apply(access, call, sending).message
+    assert "no snapshot “nightly”" in neon.apply(access, call, attempt_context).message
     for hours in (1, 2):
         simulators.run_action(
             "neon", "snapshot", organisation="motion-mavericks", name="nightly", seconds_ago=3600 * hours
@@ -206,12 +206,12 @@ def test_unrestorable_time_is_rejected_in_preview_and_apply(
     message: str,
     neon: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     for name, parameters in (("restore", {}), ("preview_restore", {"name": "preview-late"})):
         call = ActionCall(name, {"time": iso_time_ago(**span), **parameters})
-        outcome = neon.apply(access, call, sending)
+        outcome = neon.apply(access, call, attempt_context)
         assert outcome.kind is OutcomeKind.REJECTED
         assert message in outcome.message
     preview = neon.airlock(access, ActionCall("restore", {"time": iso_time_ago(**span)}))
@@ -232,86 +232,86 @@ def test_shorter_history_retention_applies_immediately(
 
 
 def test_restricted_branch_is_rejected_with_reason(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", restricted="the branch is archived")
-    assert "archived" in neon.apply(access, RESTORE_TO_LSN, sending).message
+    assert "archived" in neon.apply(access, RESTORE_TO_LSN, attempt_context).message
     assert "error" in {finding.level for finding in neon.check(access) if finding.code == "restricted"}
     assert simulators.journal("neon") == []
 
 
 def test_locked_project_is_retried_later(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    neon.apply(access, ActionCall("safety_copy", {}), sending)
-    outcome = neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, ActionCall("safety_copy", {}), attempt_context)
+    outcome = neon.apply(access, RESTORE_TO_LSN, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.RETRY_LATER, 423)
     assert outcome.retry_after_seconds == 5
     assert neon.examine(access, ActionCall("branch_ready", {})).holds is False
     simulators.advance(3)
     assert neon.examine(access, ActionCall("branch_ready", {})).holds is True
-    assert neon.apply(access, RESTORE_TO_LSN, sending).kind is OutcomeKind.SUCCEEDED
+    assert neon.apply(access, RESTORE_TO_LSN, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_failed_operation_fails_verification(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", failing_action="apply_config")
-    neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
-    verification = neon.verify(access, RESTORE_TO_LSN, sending)
+    verification = neon.verify(access, RESTORE_TO_LSN, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert "gave up on apply_config" in verification.message
     assert PRESERVED_BRANCH in verification.message
 
 
 def test_operation_retried_by_neon_is_still_in_progress(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", failing_action="apply_config", failing_as="error")
-    neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
-    assert neon.verify(access, RESTORE_TO_LSN, sending).proof is VerificationStatus.NOT_YET
-    assert neon.observe(access, RESTORE_TO_LSN, sending).in_progress
+    assert neon.verify(access, RESTORE_TO_LSN, attempt_context).proof is VerificationStatus.NOT_YET
+    assert neon.observe(access, RESTORE_TO_LSN, attempt_context).in_progress
     simulators.advance(40)
-    assert neon.verify(access, RESTORE_TO_LSN, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(access, RESTORE_TO_LSN, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_stuck_operations_stay_in_progress(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", operations_end=False)
-    neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(3600)
-    assert neon.observe(access, RESTORE_TO_LSN, sending).in_progress
-    assert neon.verify(access, RESTORE_TO_LSN, sending).proof is VerificationStatus.NOT_YET
+    assert neon.observe(access, RESTORE_TO_LSN, attempt_context).in_progress
+    assert neon.verify(access, RESTORE_TO_LSN, attempt_context).proof is VerificationStatus.NOT_YET
 
 
 def test_external_restore_is_drift(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     planned = neon.observe(access, RESTORE_TO_LSN)
     simulators.run_action("neon", "restored", organisation="motion-mavericks", seconds_ago=600)
     simulators.advance(OPERATIONS_SECONDS)
-    current = neon.observe(access, RESTORE_TO_LSN, sending)
+    current = neon.observe(access, RESTORE_TO_LSN, attempt_context)
     assert current.seen is ObservedState.OTHER
     assert current.identity != planned.identity
 
 
 @pytest.mark.parametrize("status", [409, 400])
 def test_branch_already_exists_error_is_ambiguous(
-    status: int, neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    status: int, neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     body = '{"code": "", "message": "branch already exists; branch_name:\\"x\\""}'
     simulators.inject_fault("status", slug="neon", status=status, body=body)
-    assert neon.apply(access, RESTORE_TO_LSN, sending).kind is OutcomeKind.AMBIGUOUS
+    assert neon.apply(access, RESTORE_TO_LSN, attempt_context).kind is OutcomeKind.AMBIGUOUS
 
 
 def test_branch_limit_is_reported_with_upgrade_hint(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", branches_limit=4)
-    outcome = neon.apply(access, RESTORE_TO_LSN, sending)
+    outcome = neon.apply(access, RESTORE_TO_LSN, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 422)
     assert "upgrade" in outcome.message
     (finding,) = [candidate for candidate in neon.check(access) if candidate.code == "plan"]
@@ -319,41 +319,43 @@ def test_branch_limit_is_reported_with_upgrade_hint(
 
 
 def test_preview_branch_leaves_main_unchanged_and_has_inverse(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     before = get_project_state(simulators)["schema"]
     planned = neon.observe(access, PREVIEW)
     inverse = neon.inverse_of(PREVIEW, planned)
     assert inverse == ActionCall("delete_preview", {"name": "preview-again"})
-    neon.apply(access, PREVIEW, sending)
-    assert neon.observe(access, PREVIEW, sending).in_progress
+    neon.apply(access, PREVIEW, attempt_context)
+    assert neon.observe(access, PREVIEW, attempt_context).in_progress
     simulators.advance(OPERATIONS_SECONDS)
-    assert neon.verify(access, PREVIEW, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(access, PREVIEW, attempt_context).proof is VerificationStatus.SATISFIED
     assert neon.inverse_of(PREVIEW, neon.observe(access, PREVIEW)) is None, "it was there before"
     assert get_project_state(simulators)["schema"] == before
-    assert neon.apply(access, inverse, sending).kind is OutcomeKind.SUCCEEDED
+    assert neon.apply(access, inverse, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(OPERATIONS_SECONDS)
-    assert neon.verify(access, inverse, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(access, inverse, attempt_context).proof is VerificationStatus.SATISFIED
     assert "preview-again" not in get_project_state(simulators)["branches"]
 
 
 def test_preview_branch_of_other_restore_point_is_rejected(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    neon.apply(access, PREVIEW, sending)
+    neon.apply(access, PREVIEW, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
     other_preview = ActionCall("preview_restore", {"name": "preview-again", "lsn": "2/F49F100"})
-    assert neon.observe(access, other_preview, sending).seen is ObservedState.OTHER
-    outcome = neon.apply(access, other_preview, sending)
+    assert neon.observe(access, other_preview, attempt_context).seen is ObservedState.OTHER
+    outcome = neon.apply(access, other_preview, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "not of" in outcome.message
 
 
 @pytest.mark.parametrize("name", ["main", "staging", "main-before-2026-audit", "br-main-motion-mavericks", "preview- "])
 def test_only_preview_branches_can_be_deleted(
-    name: str, neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    name: str, neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert neon.apply(access, ActionCall("delete_preview", {"name": name}), sending).kind is OutcomeKind.REJECTED
+    assert (
+        neon.apply(access, ActionCall("delete_preview", {"name": name}), attempt_context).kind is OutcomeKind.REJECTED
+    )
     assert simulators.journal("neon") == []
 
 
@@ -386,19 +388,19 @@ def test_branch_is_resolved_by_id_name_or_default(neon: Provider, connect: Conne
 
 
 def test_every_page_of_branches_is_read(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", page=1)
-    neon.apply(access, RESTORE_TO_LSN, sending)
+    neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
-    assert neon.verify(access, RESTORE_TO_LSN, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(access, RESTORE_TO_LSN, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_read_only_key_is_rejected_on_use(
-    neon: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("neon", rights="read")
-    outcome = neon.apply(access, RESTORE_TO_LSN, sending)
+    outcome = neon.apply(access, RESTORE_TO_LSN, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 403)
     assert "may not change this project" in outcome.message
 
@@ -418,7 +420,9 @@ MAIN = {"id": "br-1", "name": "main", "default": True, "created_at": "2020-01-01
 MINIMAL_ACCESS = ConnectionConfig("", {"project_id": "p-1"}, {"api_key": "napi_key-123456"})
 
 
-def test_restore_works_with_minimal_api_responses(neon: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_restore_works_with_minimal_api_responses(
+    neon: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     preserved_branch = {"id": "br-2", "name": PRESERVED_BRANCH, "created_at": "2020-01-01T00:00:00Z"}
     routes = {
         f"GET {ROOT}": respond_with(200, {"project": {"id": "p-1", "history_retention_seconds": 86400}}),
@@ -431,18 +435,18 @@ def test_restore_works_with_minimal_api_responses(neon: Provider, serve: Serve, 
         replace(MINIMAL_ACCESS, base_url=server.url),
         ActionCall("restore", {"time": iso_time_ago(hours=2)}),
     )
-    assert neon.apply(raw_access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert neon.apply(raw_access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     (restore_request,) = [request for request in server.requests if request.method == "POST"]
     assert restore_request.json()["source_branch_id"] == "br-1"
     assert restore_request.json()["preserve_under_name"] == PRESERVED_BRANCH
     assert restore_request.headers["authorization"] == "Bearer napi_key-123456"
-    assert neon.verify(raw_access, call, sending).proof is VerificationStatus.NOT_YET
+    assert neon.verify(raw_access, call, attempt_context).proof is VerificationStatus.NOT_YET
     routes[f"GET {ROOT}/branches"] = respond_with(200, {"branches": [MAIN, preserved_branch]})
-    assert neon.verify(raw_access, call, sending).proof is VerificationStatus.SATISFIED
+    assert neon.verify(raw_access, call, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_failed_operation_superseded_by_later_one_is_ignored(
-    neon: Provider, serve: Serve, sending: AttemptContext
+    neon: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     main = {**MAIN, "last_reset_at": "2026-11-20T10:00:00Z", "current_state": "ready"}
     preserved_branch = {"id": "br-2", "name": PRESERVED_BRANCH}
@@ -462,11 +466,11 @@ def test_failed_operation_superseded_by_later_one_is_ignored(
     ):
         routes = {**branch_routes, f"GET {ROOT}/operations": respond_with(200, {"operations": operations})}
         raw_access = replace(MINIMAL_ACCESS, base_url=serve(respond_by_route(routes)).url)
-        assert neon.verify(raw_access, RESTORE_TO_LSN, sending).proof is proof
+        assert neon.verify(raw_access, RESTORE_TO_LSN, attempt_context).proof is proof
 
 
 def test_all_operation_pages_are_read_regardless_of_order(
-    neon: Provider, serve: Serve, sending: AttemptContext
+    neon: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     main = {**MAIN, "last_reset_at": "2026-11-20T10:00:00Z"}
     branch_routes = {
@@ -485,14 +489,16 @@ def test_all_operation_pages_are_read_regardless_of_order(
     raw_access = replace(
         MINIMAL_ACCESS, base_url=serve(respond_by_route({**branch_routes, f"GET {ROOT}/operations": oldest_first})).url
     )
-    assert neon.verify(raw_access, RESTORE_TO_LSN, sending).proof is VerificationStatus.NOT_YET
+    assert neon.verify(raw_access, RESTORE_TO_LSN, attempt_context).proof is VerificationStatus.NOT_YET
 
 
 @pytest.mark.parametrize("body", [{}, [], None, {"branches": {}}, {"branches": [7]}, {"branches": [{"id": "br-1"}]}])
-def test_malformed_branch_list_is_unreadable(body: Any, neon: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_malformed_branch_list_is_unreadable(
+    body: Any, neon: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     raw_access = replace(
         MINIMAL_ACCESS, base_url=serve(respond_by_route({f"GET {ROOT}/branches": respond_with(200, body)})).url
     )
-    assert neon.observe(raw_access, RESTORE_TO_LSN, sending).seen is ObservedState.UNREADABLE
-    assert neon.apply(raw_access, RESTORE_TO_LSN, sending).kind is OutcomeKind.RETRY_LATER
+    assert neon.observe(raw_access, RESTORE_TO_LSN, attempt_context).seen is ObservedState.UNREADABLE
+    assert neon.apply(raw_access, RESTORE_TO_LSN, attempt_context).kind is OutcomeKind.RETRY_LATER
     assert {finding.level for finding in neon.check(raw_access)} == {"error"}

@@ -138,7 +138,7 @@ def test_non_public_url_is_rejected(url: str) -> None:
 
 
 @pytest.mark.parametrize("url", DISALLOWED_URLS)
-def test_non_public_url_is_rejected_at_connect_time(url: str, sending: AttemptContext) -> None:
+def test_non_public_url_is_rejected_at_connect_time(url: str, attempt_context: AttemptContext) -> None:
     request = http_client.Request("X", "GET", url, {})
     with pytest.raises(http_client.NotSentError):
         http_client.send(request, http_client.Limits(policy=build_policy()))
@@ -253,12 +253,12 @@ def test_connection_uses_validated_ip_and_original_host_header(serve: Serve) -> 
     assert server.requests[0].headers["host"] == f"provider.example:{server.port}"
 
 
-def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, sending: AttemptContext) -> None:
+def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(
         respond_by_route({"POST /go": respond_with(302, b"", {"Location": "http://169.254.169.254/latest/"})})
     )
     api = ApiClient("X", "", lambda access: {})
-    response = api.mutate(ConnectionConfig(server.url, {}, {}), sending, "POST", "/go")
+    response = api.mutate(ConnectionConfig(server.url, {}, {}), attempt_context, "POST", "/go")
     assert response.status == 302
     assert len(server.requests) == 1
 

@@ -42,108 +42,112 @@ def test_repeated_trigger_creates_one_incident(
     routing_key: bool,
     pagerduty: Provider,
     connect: Connect,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     access = connect("pagerduty", credentials={} if routing_key else {"routing_key": ""})
-    for attempt in (sending, second_attempt):
+    for attempt in (attempt_context, second_attempt):
         assert pagerduty.apply(access, TRIGGER, attempt).kind is OutcomeKind.SUCCEEDED
         simulators.advance(5)
     observation = pagerduty.observe(access, TRIGGER, second_attempt)
     assert observation.seen is ObservedState.DESIRED
     incidents = simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"].values()
     assert [incident["title"] for incident in incidents].count("Portal release broken") == 1
-    other_attempt = replace(sending, idempotency_key="idem-2")
+    other_attempt = replace(attempt_context, idempotency_key="idem-2")
     assert pagerduty.observe(access, TRIGGER, other_attempt).seen is ObservedState.OTHER
 
 
 def test_trigger_is_not_verified_until_incident_exists(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("pagerduty", event_delay_seconds=60)
-    pagerduty.apply(access, TRIGGER, sending)
-    assert pagerduty.verify(access, TRIGGER, sending).proof is VerificationStatus.NOT_YET
+    pagerduty.apply(access, TRIGGER, attempt_context)
+    assert pagerduty.verify(access, TRIGGER, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(61)
-    assert pagerduty.verify(access, TRIGGER, sending).proof is VerificationStatus.SATISFIED
+    assert pagerduty.verify(access, TRIGGER, attempt_context).proof is VerificationStatus.SATISFIED
 
 
-def test_a_routing_key_alone_is_enough_to_page(pagerduty: Provider, connect: Connect, sending: AttemptContext) -> None:
+def test_a_routing_key_alone_is_enough_to_page(
+    pagerduty: Provider, connect: Connect, attempt_context: AttemptContext
+) -> None:
     access = connect("pagerduty", credentials={"api_token": ""})
-    assert pagerduty.apply(access, TRIGGER, sending).kind is OutcomeKind.SUCCEEDED
-    assert pagerduty.observe(access, TRIGGER, sending).seen is ObservedState.UNREADABLE
-    assert pagerduty.verify(access, TRIGGER, sending).proof is VerificationStatus.SATISFIED
-    assert pagerduty.apply(access, NOTE, sending).kind is OutcomeKind.NOT_SENT
+    assert pagerduty.apply(access, TRIGGER, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.observe(access, TRIGGER, attempt_context).seen is ObservedState.UNREADABLE
+    assert pagerduty.verify(access, TRIGGER, attempt_context).proof is VerificationStatus.SATISFIED
+    assert pagerduty.apply(access, NOTE, attempt_context).kind is OutcomeKind.NOT_SENT
     assert {finding.level for finding in pagerduty.check(access)} == {"ok", "warning"}
 
 
 def test_trigger_requires_routing_key_or_service_id(
-    pagerduty: Provider, connect: Connect, sending: AttemptContext
+    pagerduty: Provider, connect: Connect, attempt_context: AttemptContext
 ) -> None:
     access = connect("pagerduty", credentials={"routing_key": ""}, settings={"service_id": ""})
-    outcome = pagerduty.apply(access, TRIGGER, sending)
+    outcome = pagerduty.apply(access, TRIGGER, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Nothing was sent" in outcome.message
     assert "service" in {finding.code for finding in pagerduty.check(access) if finding.level == "warning"}
 
 
 def test_a_note_is_found_by_its_marker(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert pagerduty.observe(access, NOTE, sending).seen is ObservedState.OTHER
-    assert pagerduty.apply(access, NOTE, sending).kind is OutcomeKind.SUCCEEDED
-    assert pagerduty.observe(access, NOTE, sending).seen is ObservedState.DESIRED
-    assert pagerduty.observe(access, NOTE, replace(sending, marker="rp-other")).seen is ObservedState.OTHER
+    assert pagerduty.observe(access, NOTE, attempt_context).seen is ObservedState.OTHER
+    assert pagerduty.apply(access, NOTE, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.observe(access, NOTE, attempt_context).seen is ObservedState.DESIRED
+    assert pagerduty.observe(access, NOTE, replace(attempt_context, marker="rp-other")).seen is ObservedState.OTHER
 
 
 def test_unknown_from_email_fails_preflight_and_apply(
-    pagerduty: Provider, connect: Connect, sending: AttemptContext
+    pagerduty: Provider, connect: Connect, attempt_context: AttemptContext
 ) -> None:
     access = connect("pagerduty", settings={"from_email": "nobody@example.com"})
     assert "from" in {finding.code for finding in pagerduty.check(access) if finding.level == "error"}
-    outcome = pagerduty.apply(access, NOTE, sending)
+    outcome = pagerduty.apply(access, NOTE, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "From" in outcome.message
 
 
-def test_an_unknown_incident_is_refused(pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_an_unknown_incident_is_refused(
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     assert (
-        pagerduty.apply(access, ActionCall("note", {"incident": "QNONE", "content": "x"}), sending).kind
+        pagerduty.apply(access, ActionCall("note", {"incident": "QNONE", "content": "x"}), attempt_context).kind
         is OutcomeKind.REJECTED
     )
 
 
 def test_event_has_dedup_key_and_no_authorization_header(
-    pagerduty: Provider, serve: Serve, sending: AttemptContext
+    pagerduty: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(respond_by_route({"POST /v2/enqueue": respond_with(202, {"status": "success"})}))
     test_access = ConnectionConfig(server.url, {"from_email": "a@example.com"}, {"routing_key": "r" * 32})
-    assert pagerduty.apply(test_access, TRIGGER, sending).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.apply(test_access, TRIGGER, attempt_context).kind is OutcomeKind.SUCCEEDED
     (request,) = server.requests
     assert "authorization" not in request.headers
     body = request.json()
-    assert body["dedup_key"] == f"rollback-portal-{sending.idempotency_key}"
+    assert body["dedup_key"] == f"rollback-portal-{attempt_context.idempotency_key}"
     assert body["event_action"] == "trigger"
     assert body["payload"]["severity"] == "critical"
 
 
 def test_note_is_verified_by_response_if_notes_cannot_be_listed(
-    pagerduty: Provider, serve: Serve, sending: AttemptContext
+    pagerduty: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     note = respond_with(200, {"note": {"id": "PN1", "content": "x"}})
     server = serve(respond_by_route({"POST /incidents/P1/notes": note}))
     test_access = ConnectionConfig(server.url, {"from_email": "a@example.com"}, {"api_token": "token-123"})
     call = ActionCall("note", {"incident": "P1", "content": "x"})
-    assert pagerduty.observe(test_access, call, sending).seen is ObservedState.UNREADABLE
-    assert pagerduty.apply(test_access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert server.requests[-1].json() == {"note": {"content": f"x\n\n[{sending.marker}]"}}
+    assert pagerduty.observe(test_access, call, attempt_context).seen is ObservedState.UNREADABLE
+    assert pagerduty.apply(test_access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert server.requests[-1].json() == {"note": {"content": f"x\n\n[{attempt_context.marker}]"}}
     assert server.requests[-1].headers["from"] == "a@example.com"
     assert server.requests[-1].headers["authorization"] == "Token token=token-123"
-    assert pagerduty.verify(test_access, call, sending).proof is VerificationStatus.SATISFIED
+    assert pagerduty.verify(test_access, call, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_conflict_is_ambiguous_if_incidents_cannot_be_listed(
-    pagerduty: Provider, serve: Serve, sending: AttemptContext
+    pagerduty: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(
         respond_by_route(
@@ -153,7 +157,7 @@ def test_conflict_is_ambiguous_if_incidents_cannot_be_listed(
     test_access = ConnectionConfig(
         server.url, {"from_email": "a@example.com", "service_id": "P1"}, {"api_token": "token-123"}
     )
-    assert pagerduty.apply(test_access, TRIGGER, sending).kind is OutcomeKind.AMBIGUOUS
+    assert pagerduty.apply(test_access, TRIGGER, attempt_context).kind is OutcomeKind.AMBIGUOUS
 
 
 @pytest.mark.parametrize(
@@ -189,24 +193,24 @@ def test_status_change_is_idempotent(
     call: ActionCall,
     pagerduty: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.update_settings("pagerduty", repeats=repeats)
-    for attempt in (sending, second_attempt):
+    for attempt in (attempt_context, second_attempt):
         assert pagerduty.apply(access, call, attempt).kind is OutcomeKind.SUCCEEDED
-    assert pagerduty.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    assert pagerduty.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
     assert get_incident_status(simulators) == {"acknowledge": "acknowledged", "resolve": "resolved"}[call.action]
     assert len([effect for effect in simulators.effects("pagerduty") if effect["kind"] == "status"]) == 1
 
 
 def test_acknowledge_does_not_reopen_resolved_incident(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("pagerduty", "resolve", incident="QMOTION00411")
     assert pagerduty.observe(access, ACKNOWLEDGE).seen is ObservedState.OTHER
-    outcome = pagerduty.apply(access, ACKNOWLEDGE, sending)
+    outcome = pagerduty.apply(access, ACKNOWLEDGE, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "would open it again" in outcome.message
     assert simulators.journal("pagerduty") == []
@@ -219,7 +223,7 @@ def test_incident_triggered_with_key_is_resolved_by_key(
     event_keys: str,
     pagerduty: Provider,
     connect: Connect,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.update_settings("pagerduty", event_keys=event_keys)
@@ -228,39 +232,40 @@ def test_incident_triggered_with_key_is_resolved_by_key(
         ActionCall("trigger", {"summary": "Broken", "key": "inc-7"}),
         ActionCall("resolve", {"key": "inc-7"}),
     )
-    pagerduty.apply(access, trigger, sending)
+    pagerduty.apply(access, trigger, attempt_context)
     simulators.advance(5)
-    assert pagerduty.observe(access, trigger, sending).seen is ObservedState.DESIRED
+    assert pagerduty.observe(access, trigger, attempt_context).seen is ObservedState.DESIRED
     test_access = access if routing_key else connect("pagerduty", credentials={"routing_key": ""})
     assert pagerduty.observe(test_access, resolve).identity == {"status": "triggered"}
     assert (
-        pagerduty.apply(test_access, resolve, replace(sending, idempotency_key="idem-2")).kind is OutcomeKind.SUCCEEDED
+        pagerduty.apply(test_access, resolve, replace(attempt_context, idempotency_key="idem-2")).kind
+        is OutcomeKind.SUCCEEDED
     )
     simulators.advance(5)
-    assert pagerduty.verify(test_access, resolve, sending).proof is VerificationStatus.SATISFIED
-    assert pagerduty.observe(access, trigger, sending).seen is ObservedState.OTHER, "the key may page again"
+    assert pagerduty.verify(test_access, resolve, attempt_context).proof is VerificationStatus.SATISFIED
+    assert pagerduty.observe(access, trigger, attempt_context).seen is ObservedState.OTHER, "the key may page again"
 
 
 def test_open_incident_takes_precedence_over_resolved_with_same_key(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     trigger = ActionCall("trigger", {"summary": "Broken", "key": "inc-7"})
     for number in range(2):
-        pagerduty.apply(access, trigger, replace(sending, idempotency_key=f"idem-{number}"))
+        pagerduty.apply(access, trigger, replace(attempt_context, idempotency_key=f"idem-{number}"))
         simulators.advance(5)
         if number == 0:
-            pagerduty.apply(access, ActionCall("resolve", {"key": "inc-7"}), sending)
+            pagerduty.apply(access, ActionCall("resolve", {"key": "inc-7"}), attempt_context)
             simulators.advance(5)
     assert pagerduty.observe(access, ActionCall("resolve", {"key": "inc-7"})).identity == {"status": "triggered"}
 
 
 def test_resolve_with_unknown_key_is_rejected(
-    pagerduty: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, connect: Connect, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     access = connect("pagerduty", credentials={"routing_key": ""})
     call = ActionCall("resolve", {"key": "never-opened"})
     assert pagerduty.observe(access, call).identity == {"status": "absent"}
-    assert pagerduty.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert pagerduty.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("pagerduty") == []
 
 
@@ -282,25 +287,25 @@ def test_status_change_requires_exactly_one_incident_selector(parameters: dict[s
     ],
 )
 def test_status_change_error_codes_map_to_outcomes(
-    code: int, status: int, kind: OutcomeKind, pagerduty: Provider, serve: Serve, sending: AttemptContext
+    code: int, status: int, kind: OutcomeKind, pagerduty: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve(
         respond_by_route({"PUT /incidents/P1": respond_with(status, {"error": {"message": "No", "code": code}})})
     )
     test_access = ConnectionConfig(server.url, {"from_email": "a@example.com"}, {"api_token": "token-123"})
-    assert pagerduty.apply(test_access, ActionCall("resolve", {"incident": "P1"}), sending).kind is kind
+    assert pagerduty.apply(test_access, ActionCall("resolve", {"incident": "P1"}), attempt_context).kind is kind
     assert sum(request.method == "PUT" for request in server.requests) == 1
 
 
 def test_status_update_is_unrepeatable_and_unobservable(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall(
         "status_update", {"incident": "QMOTION00411", "message": "We are going back.", "subject": "Portal"}
     )
-    assert pagerduty.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert pagerduty.action("status_update").idempotency_class is IdempotencyClass.UNREPEATABLE
-    assert pagerduty.observe(access, call, sending).seen is ObservedState.UNREADABLE
+    assert pagerduty.observe(access, call, attempt_context).seen is ObservedState.UNREADABLE
     (status_update,) = simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"]["QMOTION00411"][
         "status_updates"
     ]
@@ -308,28 +313,30 @@ def test_status_update_is_unrepeatable_and_unobservable(
 
 
 def test_responders_are_requested_as_connection_user(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert pagerduty.apply(access, RESPONDERS, sending).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.apply(access, RESPONDERS, attempt_context).kind is OutcomeKind.SUCCEEDED
     (entry,) = simulators.journal("pagerduty")
     assert json.loads(entry["body"]) == {
         "requester_id": "PMOTIONU1",
-        "message": f"Please join\n\n[{sending.marker}]",
+        "message": f"Please join\n\n[{attempt_context.marker}]",
         "responder_request_targets": [{"responder_request_target": {"id": "PMOTIONU2", "type": "user_reference"}}],
     }
-    assert pagerduty.observe(access, RESPONDERS, sending).seen is ObservedState.DESIRED
-    assert pagerduty.observe(access, RESPONDERS, replace(sending, marker="rp-other")).seen is ObservedState.OTHER
+    assert pagerduty.observe(access, RESPONDERS, attempt_context).seen is ObservedState.DESIRED
+    assert (
+        pagerduty.observe(access, RESPONDERS, replace(attempt_context, marker="rp-other")).seen is ObservedState.OTHER
+    )
 
 
 def test_plan_without_responder_feature_warns_and_rejects(
-    pagerduty: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("pagerduty", abilities=["teams"])
     assert "plan" in {finding.code for finding in pagerduty.check(access) if finding.level == "warning"}
-    outcome = pagerduty.apply(access, RESPONDERS, sending)
+    outcome = pagerduty.apply(access, RESPONDERS, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 402)
     assert "plan does not have this" in outcome.message
-    assert pagerduty.observe(access, RESPONDERS, sending).seen is ObservedState.UNREADABLE
+    assert pagerduty.observe(access, RESPONDERS, attempt_context).seen is ObservedState.UNREADABLE
 
 
 def test_shift_end_is_reported_in_utc(pagerduty: Provider, serve: Serve) -> None:
@@ -380,13 +387,18 @@ def test_preflight_reports_read_only_user_and_inactive_service(
 @pytest.mark.parametrize("routing_key", [True, False])
 @pytest.mark.parametrize("key", ["", "db-down"])
 def test_webhook_for_own_incident_creates_no_alert(
-    routing_key: bool, key: str, pagerduty: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    routing_key: bool,
+    key: str,
+    pagerduty: Provider,
+    connect: Connect,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
 ) -> None:
     access = connect("pagerduty", credentials={} if routing_key else {"routing_key": ""})
     call = ActionCall("trigger", {"summary": "Portal release broken", **({"key": key} if key else {})})
-    assert pagerduty.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert pagerduty.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(5)
-    assert pagerduty.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert pagerduty.observe(access, call, attempt_context).seen is ObservedState.DESIRED
     incidents = simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"].values()
     own_incident_id = next(candidate["id"] for candidate in incidents if candidate["title"] == "Portal release broken")
     hook = pagerduty.hook

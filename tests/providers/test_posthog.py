@@ -43,7 +43,11 @@ def run_check(posthog: Provider, access: ConnectionConfig, check: str, **paramet
 
 
 def test_user_metrics_recover_after_rollback(
-    posthog: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
+    posthog: Provider,
+    access: ConnectionConfig,
+    connect: Connect,
+    simulators: Simulators,
+    attempt_context: AttemptContext,
 ) -> None:
     failed_sessions = run_check(posthog, access, "failed_sessions")
     assert (failed_sessions.holds, (failed_sessions.value or 0) > 20) == (False, True)
@@ -51,7 +55,7 @@ def test_user_metrics_recover_after_rollback(
     assert exceptions.holds is False
     assert run_check(posthog, access, "web_vital_p95", below=1500).holds is False
     get_provider("vercel").apply(
-        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), sending
+        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), attempt_context
     )
     simulators.advance(7 * 60)
     assert run_check(posthog, access, "failed_sessions").holds is True
@@ -183,21 +187,21 @@ def test_preflight_warns_about_project_without_events(
 
 
 def test_annotation_is_created_with_time_and_found(
-    posthog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("annotation", {"text": "Rolled back to v2.30.4", "time": "2026-03-01T02:15:00Z"})
-    assert posthog.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     annotations = simulators.state("posthog")["projects"][access.settings["project_id"]]["annotations"]
     assert annotations[-1]["date_marker"] == "2026-03-01T02:15:00Z"
-    assert posthog.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert posthog.observe(access, call, attempt_context).seen is ObservedState.DESIRED
 
 
 def test_annotation_is_found_by_paging_if_search_is_ignored(
-    posthog: Provider, serve: Serve, sending: AttemptContext
+    posthog: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     def pages(request: Request, connection: Any) -> None:
         is_last_page = "offset=200" in request.target
-        own_annotation = {"content": f"ours [{sending.marker}]", "deleted": False}
+        own_annotation = {"content": f"ours [{attempt_context.marker}]", "deleted": False}
         items = [{"content": "another", "deleted": False}] * 100 + ([own_annotation] if is_last_page else [])
         body = {"results": items, "next": None if is_last_page else "https://elsewhere.example/?offset=100"}
         respond_with(200, body)(request, connection)
@@ -205,17 +209,17 @@ def test_annotation_is_found_by_paging_if_search_is_ignored(
     server = serve(pages)
     call = ActionCall("annotation", {"text": "Rolled back"})
     assert (
-        posthog.observe(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), call, sending).seen
+        posthog.observe(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), call, attempt_context).seen
         is ObservedState.DESIRED
     )
     assert len(server.requests) == 3
 
 
-def test_deleted_annotation_is_ignored(posthog: Provider, serve: Serve, sending: AttemptContext) -> None:
-    deleted_annotation = {"content": f"ours [{sending.marker}]", "deleted": True}
+def test_deleted_annotation_is_ignored(posthog: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
+    deleted_annotation = {"content": f"ours [{attempt_context.marker}]", "deleted": True}
     server = serve(respond_with(200, {"results": [deleted_annotation], "next": None}))
     observation = posthog.observe(
-        ConnectionConfig(server.url, SETTINGS, CREDENTIALS), ActionCall("annotation", {"text": "x"}), sending
+        ConnectionConfig(server.url, SETTINGS, CREDENTIALS), ActionCall("annotation", {"text": "x"}), attempt_context
     )
     assert observation.seen is ObservedState.OTHER
 
@@ -226,35 +230,35 @@ def test_overlong_annotation_fails_validation(posthog: Provider, access: Connect
 
 
 def test_flag_is_found_across_pages_and_has_inverse(
-    posthog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("posthog", page=1)
     call = ActionCall("flags_off", {"flags": ["share-signing-v2"]}, part="share-signing-v2")
     before = posthog.observe(access, call)
     assert before.identity == {"share-signing-v2": True}
-    assert posthog.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert posthog.observe(access, call).seen is ObservedState.DESIRED
-    assert posthog.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED, "once more is harmless"
+    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "once more is harmless"
     assert posthog.inverse_of(call, before) == ActionCall("flags_on", {"flags": ["share-signing-v2"]})
     assert posthog.inverse_of(call, posthog.observe(access, call)) is None
 
 
 def test_unknown_flag_is_rejected_before_any_mutation(
-    posthog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("flags_off", {"flags": ["nobody"]}, part="nobody")
-    outcome = posthog.apply(access, call, sending)
+    outcome = posthog.apply(access, call, attempt_context)
     assert (outcome.kind, "no feature flag nobody" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert posthog.observe(access, call).seen is ObservedState.UNREADABLE
     assert simulators.journal("posthog") == []
 
 
 def test_several_flags_are_never_switched_by_one_request(
-    posthog: Provider, access: ConnectionConfig, sending: AttemptContext
+    posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("flags_off", {"flags": ["new-share-links", "share-signing-v2"]})
-    assert posthog.apply(access, call, sending).kind is OutcomeKind.REJECTED
-    assert posthog.apply(access, ActionCall("flags_off", {"flags": []}), sending).kind is OutcomeKind.SUCCEEDED
+    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
+    assert posthog.apply(access, ActionCall("flags_off", {"flags": []}), attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 @pytest.mark.parametrize(
@@ -266,7 +270,7 @@ def test_several_flags_are_never_switched_by_one_request(
     ],
 )
 def test_flag_change_succeeds_only_if_response_matches(
-    posthog: Provider, serve: Serve, sending: AttemptContext, body: dict[str, Any], kind: OutcomeKind
+    posthog: Provider, serve: Serve, attempt_context: AttemptContext, body: dict[str, Any], kind: OutcomeKind
 ) -> None:
     def flags(request: Request, connection: Any) -> None:
         flag_list = {"results": [{"id": 1, "key": "a", "deleted": True}, {"id": 7, "key": "a", "active": True}]}
@@ -274,7 +278,7 @@ def test_flag_change_succeeds_only_if_response_matches(
 
     server = serve(flags)
     call = ActionCall("flags_off", {"flags": ["a"]}, part="a")
-    assert posthog.apply(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), call, sending).kind is kind
+    assert posthog.apply(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), call, attempt_context).kind is kind
     assert server.requests[-1].target == "/api/projects/7/feature_flags/7/"
 
 

@@ -43,7 +43,11 @@ def run_query(prometheus: Provider, access: ConnectionConfig, query: str) -> Che
 
 
 def test_error_rate_and_p95_recover_after_rollback(
-    prometheus: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
+    prometheus: Provider,
+    access: ConnectionConfig,
+    connect: Connect,
+    simulators: Simulators,
+    attempt_context: AttemptContext,
 ) -> None:
     error_rate = run_check(prometheus, access, "error_rate")
     assert (error_rate.holds, round(error_rate.value or 0)) == (False, 12)
@@ -51,7 +55,7 @@ def test_error_rate_and_p95_recover_after_rollback(
     latency = run_check(prometheus, access, "latency_p95", below=300)
     assert (latency.holds, 400 < (latency.value or 0) < 500) == (False, True), latency.message
     get_provider("vercel").apply(
-        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), sending
+        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), attempt_context
     )
     simulators.advance(7 * 60)
     assert run_check(prometheus, access, "error_rate", below=1).holds is True
@@ -227,9 +231,11 @@ def test_millisecond_unit_is_inferred_from_metric_name(prometheus: Provider, ser
     assert run_check(prometheus, access, "latency_p95").value == 250
 
 
-def test_provider_has_no_actions(prometheus: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_provider_has_no_actions(
+    prometheus: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     assert prometheus.actions == ()
-    assert prometheus.apply(access, ActionCall("delete", {}), sending).kind is OutcomeKind.REJECTED
+    assert prometheus.apply(access, ActionCall("delete", {}), attempt_context).kind is OutcomeKind.REJECTED
 
 
 def test_a_window_below_a_minute_is_refused(prometheus: Provider, access: ConnectionConfig) -> None:

@@ -48,8 +48,10 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     return RESEND.apply(access, call, attempt)
 
 
-def test_each_recipient_gets_separate_email(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
-    outcome = apply(connect("resend"), build_send_call(html="<p>We know.</p>"), sending)
+def test_each_recipient_gets_separate_email(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    outcome = apply(connect("resend"), build_send_call(html="<p>We know.</p>"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert len(outcome.evidence["mails"]) == 2
     ada, bo = list_sent_emails(simulators)
@@ -61,17 +63,19 @@ def test_each_recipient_gets_separate_email(connect: Connect, simulators: Simula
     assert ada["tags"] == [{"name": "rollback_portal", "value": "rp-marker-1"}]
 
 
-def test_duplicate_recipient_gets_one_email(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
-    apply(connect("resend"), build_send_call(["ada@harbour.example", "Ada <ADA@harbour.example>"]), sending)
+def test_duplicate_recipient_gets_one_email(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    apply(connect("resend"), build_send_call(["ada@harbour.example", "Ada <ADA@harbour.example>"]), attempt_context)
     assert [email["to"] for email in list_sent_emails(simulators)] == [["ada@harbour.example"]]
 
 
 def test_retry_is_deduplicated_by_idempotency_key(
-    connect: Connect, simulators: Simulators, sending: AttemptContext, second_attempt: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext, second_attempt: AttemptContext
 ) -> None:
     access = connect("resend")
     simulators.inject_fault("reset_after", slug="resend")
-    assert apply(access, build_send_call(), sending).kind is OutcomeKind.AMBIGUOUS
+    assert apply(access, build_send_call(), attempt_context).kind is OutcomeKind.AMBIGUOUS
     retry_outcome = apply(access, build_send_call(), second_attempt)
     assert retry_outcome.kind is OutcomeKind.SUCCEEDED
     assert len(simulators.effects("resend")) == 1
@@ -79,26 +83,28 @@ def test_retry_is_deduplicated_by_idempotency_key(
     assert first_body == second_body, "a repetition must be the same to the byte"
 
 
-def test_send_is_reported_unreadable_only_after_an_attempt(connect: Connect, sending: AttemptContext) -> None:
+def test_send_is_reported_unreadable_only_after_an_attempt(connect: Connect, attempt_context: AttemptContext) -> None:
     assert RESEND.observe(connect("resend"), build_send_call()).seen is ObservedState.OTHER
-    later = RESEND.observe(connect("resend"), build_send_call(), sending)
+    later = RESEND.observe(connect("resend"), build_send_call(), attempt_context)
     assert (later.seen, "Sending again within 24 hours is harmless" in later.summary) == (
         ObservedState.UNREADABLE,
         True,
     )
 
 
-def test_idempotency_key_expires_after_a_day(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
-    apply(connect("resend"), build_send_call(), sending)
+def test_idempotency_key_expires_after_a_day(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    apply(connect("resend"), build_send_call(), attempt_context)
     simulators.advance(24 * 3600 + 1)
-    apply(connect("resend"), build_send_call(), sending)
+    apply(connect("resend"), build_send_call(), attempt_context)
     assert len(simulators.effects("resend")) == 2
 
 
 def test_different_email_with_same_key_needs_operator(
-    connect: Connect, simulators: Simulators, sending: AttemptContext, second_attempt: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext, second_attempt: AttemptContext
 ) -> None:
-    apply(connect("resend"), build_send_call(), sending)
+    apply(connect("resend"), build_send_call(), attempt_context)
     outcome = apply(connect("resend"), build_send_call(text="Something else."), second_attempt)
     assert (outcome.kind, outcome.needs_operator, outcome.status) == (OutcomeKind.REJECTED, True, 409)
     assert "with other content" in outcome.message
@@ -106,28 +112,30 @@ def test_different_email_with_same_key_needs_operator(
 
 
 def test_retry_waits_while_first_request_is_in_progress(
-    connect: Connect, simulators: Simulators, sending: AttemptContext, second_attempt: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext, second_attempt: AttemptContext
 ) -> None:
-    apply(connect("resend"), build_send_call(), sending)
+    apply(connect("resend"), build_send_call(), attempt_context)
     simulators.update_settings("resend", busy=1)
     outcome = apply(connect("resend"), build_send_call(), second_attempt)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 2.0)
     assert apply(connect("resend"), build_send_call(), second_attempt).kind is OutcomeKind.SUCCEEDED
 
 
-def test_exhausted_quota_is_not_retried(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
+def test_exhausted_quota_is_not_retried(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
     simulators.update_settings("resend", daily_quota=1)
-    outcome = apply(connect("resend"), build_send_call(), sending)
+    outcome = apply(connect("resend"), build_send_call(), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "today's quota is used up" in outcome.message
     assert simulators.effects("resend") == []
 
 
-def test_rate_limit_without_retry_after_uses_reset_header(serve: Serve, sending: AttemptContext) -> None:
+def test_rate_limit_without_retry_after_uses_reset_header(serve: Serve, attempt_context: AttemptContext) -> None:
     body = {"statusCode": 429, "name": "rate_limit_exceeded", "message": "Too many requests"}
     server = serve(respond_with(429, body, {"ratelimit-reset": "3"}))
     access = ConnectionConfig(server.url, {"sender": "ops@a.example"}, {"api_key": "re_123456789"})
-    outcome = apply(access, build_send_call(), sending)
+    outcome = apply(access, build_send_call(), attempt_context)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 3.0)
     assert len(server.requests) == 1
     assert server.requests[0].headers["idempotency-key"] == "rollback-portal-idem-1"
@@ -135,18 +143,18 @@ def test_rate_limit_without_retry_after_uses_reset_header(serve: Serve, sending:
 
 
 def test_unverified_domain_is_rejected_with_advice(
-    connect: Connect, simulators: Simulators, sending: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.update_settings("resend", domain_status="pending")
-    outcome = apply(connect("resend"), build_send_call(), sending)
+    outcome = apply(connect("resend"), build_send_call(), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Verify the sender's domain in Resend" in outcome.message
 
 
-def test_fewer_ids_than_emails_is_ambiguous(serve: Serve, sending: AttemptContext) -> None:
+def test_fewer_ids_than_emails_is_ambiguous(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(200, {"data": [{"id": "1"}]}))
     access = ConnectionConfig(server.url, {"sender": "ops@a.example"}, {"api_key": "re_123456789"})
-    outcome = apply(access, build_send_call(), sending)
+    outcome = apply(access, build_send_call(), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
     assert "named 1 mails and not 2" in outcome.message
 
@@ -166,13 +174,13 @@ INJECTIONS = (
 
 @pytest.mark.parametrize("address", INJECTIONS)
 def test_invalid_recipient_is_rejected_before_sending(
-    address: str, connect: Connect, simulators: Simulators, sending: AttemptContext
+    address: str, connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     call = build_send_call([ADA, address])
     (problem,) = RESEND.problems(call)
     assert "is not a mail address" in problem
     assert "\n" not in problem
-    assert apply(connect("resend"), call, sending).kind is OutcomeKind.REJECTED
+    assert apply(connect("resend"), call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("resend") == []
 
 
@@ -205,9 +213,11 @@ def test_anymail_send_defaults_are_ignored(settings: Any) -> None:
     assert "from-settings" not in json.dumps(payloads)
 
 
-def test_invalid_sender_sends_nothing(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
+def test_invalid_sender_sends_nothing(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
     access = connect("resend", settings={"sender": "Ops\r\nBcc: x@y.example <ops@a.example>"})
-    assert apply(access, build_send_call(), sending).kind is OutcomeKind.REJECTED
+    assert apply(access, build_send_call(), attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("resend") == []
     assert [finding.code for finding in RESEND.check(access)] == ["sender"]
 
@@ -245,8 +255,10 @@ def test_an_unknown_key_is_an_error(connect: Connect) -> None:
     assert [(finding.level, finding.code) for finding in findings] == [("error", "sign-in")]
 
 
-def test_nothing_is_sent_without_permit(connect: Connect, simulators: Simulators, sending: AttemptContext) -> None:
-    outcome = apply(connect("resend"), build_send_call(), replace(sending, permit=lambda: False))
+def test_nothing_is_sent_without_permit(
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    outcome = apply(connect("resend"), build_send_call(), replace(attempt_context, permit=lambda: False))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert list_sent_emails(simulators) == []
 

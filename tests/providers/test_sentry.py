@@ -50,7 +50,11 @@ def run_check(sentry: Provider, access: ConnectionConfig, check: str, **paramete
 
 
 def test_error_rate_falls_after_rollback(
-    sentry: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
+    sentry: Provider,
+    access: ConnectionConfig,
+    connect: Connect,
+    simulators: Simulators,
+    attempt_context: AttemptContext,
 ) -> None:
     broken = run_check(sentry, access, "error_rate")
     assert (broken.holds, round(broken.value or 0)) == (False, 12)
@@ -58,7 +62,7 @@ def test_error_rate_falls_after_rollback(
     slow = run_check(sentry, access, "latency_p95", below=300)
     assert slow.holds is False
     rollback = ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT})
-    get_provider("vercel").apply(connect("vercel"), rollback, sending)
+    get_provider("vercel").apply(connect("vercel"), rollback, attempt_context)
     simulators.advance(30)
     assert run_check(sentry, access, "error_rate").holds is False, "the window still holds the minutes before"
     simulators.advance(8 * 60)
@@ -216,14 +220,14 @@ def test_check_passes_when_dropped_event_count_is_unknown(sentry: Provider, serv
 
 @pytest.mark.parametrize("body", ['"Too many requests"', "Too many requests", '{"detail": "70 requests in 1 second"}'])
 def test_rate_limit_uses_reset_header_regardless_of_body(
-    sentry: Provider, serve: Serve, sending: AttemptContext, body: str
+    sentry: Provider, serve: Serve, attempt_context: AttemptContext, body: str
 ) -> None:
     def limited(request: Request, connection: Any) -> None:
         head = f"HTTP/1.1 429 Too Many\r\nX-Sentry-Rate-Limit-Reset: {int(time.time()) + 9}\r\n"
         connection.sendall(f"{head}Content-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}".encode())
 
     access = ConnectionConfig(serve(limited).url, {"organization": "acme", "project": "shop"}, {"token": "token-123"})
-    outcome = sentry.apply(access, ActionCall("release", {"version": "shop@1"}), sending)
+    outcome = sentry.apply(access, ActionCall("release", {"version": "shop@1"}), attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert 5 < (outcome.retry_after_seconds or 0) <= 9
 
@@ -237,29 +241,31 @@ def test_invalid_query_reports_parse_error(sentry: Provider, access: ConnectionC
 
 @pytest.mark.parametrize("version", ["shop@2.31.0+b/7", "portal release 3", "ünï"])
 def test_version_with_special_characters_is_url_encoded(
-    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, version: str
+    sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, version: str
 ) -> None:
     release, deploy = ActionCall("release", {"version": version}), ActionCall("deploy", {"version": version})
-    assert sentry.apply(access, deploy, sending).kind is OutcomeKind.REJECTED, "there is no such release yet"
-    assert sentry.apply(access, release, sending).kind is OutcomeKind.SUCCEEDED
+    assert sentry.apply(access, deploy, attempt_context).kind is OutcomeKind.REJECTED, "there is no such release yet"
+    assert sentry.apply(access, release, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert sentry.observe(access, release).seen is ObservedState.DESIRED
-    assert sentry.apply(access, deploy, sending).kind is OutcomeKind.SUCCEEDED
-    assert sentry.observe(access, deploy, sending).seen is ObservedState.DESIRED
+    assert sentry.apply(access, deploy, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert sentry.observe(access, deploy, attempt_context).seen is ObservedState.DESIRED
 
 
 @pytest.mark.parametrize("version", [".", "..", " a", "a\nb", "a" * 201])
 def test_invalid_version_is_rejected_before_sending(
-    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, version: str
+    sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, version: str
 ) -> None:
-    assert sentry.apply(access, ActionCall("release", {"version": version}), sending).kind is OutcomeKind.REJECTED
+    assert (
+        sentry.apply(access, ActionCall("release", {"version": version}), attempt_context).kind is OutcomeKind.REJECTED
+    )
     assert simulators.journal("sentry") == []
 
 
 def test_creating_release_is_idempotent(
-    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("release", {"version": "portal@9.9.9", "commit": "4be02aa"})
-    outcomes = [sentry.apply(access, call, sending) for _ in range(2)]
+    outcomes = [sentry.apply(access, call, attempt_context) for _ in range(2)]
     assert [(outcome.kind, outcome.status) for outcome in outcomes] == [
         (OutcomeKind.SUCCEEDED, 201),
         (OutcomeKind.SUCCEEDED, 208),
@@ -268,26 +274,26 @@ def test_creating_release_is_idempotent(
 
 
 def test_deploy_lookup_follows_pagination(
-    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("deploy", {"version": "portal@2.30.4"})
-    assert sentry.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert sentry.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.update_settings("sentry", page=1)
     for number in range(4):
         other_attempt = AttemptContext(f"i{number}", f"a{number}", f"other-{number}", "Another")
         assert sentry.apply(access, call, other_attempt).kind is OutcomeKind.SUCCEEDED
-    assert sentry.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert sentry.observe(access, call, attempt_context).seen is ObservedState.DESIRED
 
 
 def test_preflight_reports_missing_token_scopes(
-    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("sentry", scopes=["org:read"])
     assert {finding.code for finding in sentry.check(access) if finding.level == "warning"} == {
         "project:releases",
         "webhook-secret",
     }
-    assert sentry.apply(access, ActionCall("release", {"version": "x"}), sending).kind is OutcomeKind.REJECTED
+    assert sentry.apply(access, ActionCall("release", {"version": "x"}), attempt_context).kind is OutcomeKind.REJECTED
     simulators.update_settings("sentry", scopes=["project:releases"])
     assert {finding.level for finding in sentry.check(access)} == {"error"}
 

@@ -49,9 +49,11 @@ def build_access(server: Any, channel: str = "C0123456") -> ConnectionConfig:
     return ConnectionConfig(server.url, {"channel": channel}, {"bot_token": "xoxb-123456"})
 
 
-def test_the_message_is_plain_text_with_our_marker(slack: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_the_message_is_plain_text_with_our_marker(
+    slack: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     server = serve_slack_methods(serve, chat_postMessage={"ok": True, "channel": "C0123456", "ts": "1.2"})
-    outcome = slack.apply(build_access(server), POST, sending)
+    outcome = slack.apply(build_access(server), POST, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.evidence == {"channel": "C0123456", "ts": "1.2"}
     (request,) = server.requests
@@ -59,26 +61,26 @@ def test_the_message_is_plain_text_with_our_marker(slack: Provider, serve: Serve
     assert request.json() == {
         "channel": "C0123456",
         "text": "Rolled back &lt;!channel&gt; &amp; done",
-        "metadata": {"event_type": "rollback_portal", "event_payload": {"marker": sending.marker}},
+        "metadata": {"event_type": "rollback_portal", "event_payload": {"marker": attempt_context.marker}},
         "unfurl_links": False,
         "unfurl_media": False,
     }
 
 
 def test_channel_can_be_overridden(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("post", {"text": "Hello", "channel": "#portal-release"})
-    assert slack.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert slack.observe(access, call, sending).seen is ObservedState.DESIRED
-    assert slack.observe(access, ActionCall("post", {"text": "Hello"}), sending).seen is ObservedState.OTHER
+    assert slack.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert slack.observe(access, call, attempt_context).seen is ObservedState.DESIRED
+    assert slack.observe(access, ActionCall("post", {"text": "Hello"}), attempt_context).seen is ObservedState.OTHER
 
 
 def test_another_steps_message_with_the_same_text_is_not_ours(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    slack.apply(access, POST, sending)
-    assert slack.observe(access, POST, replace(sending, marker="rp-other")).seen is ObservedState.OTHER
+    slack.apply(access, POST, attempt_context)
+    assert slack.observe(access, POST, replace(attempt_context, marker="rp-other")).seen is ObservedState.OTHER
 
 
 @pytest.mark.parametrize(
@@ -97,52 +99,52 @@ def test_another_steps_message_with_the_same_text_is_not_ours(
     ],
 )
 def test_error_code_in_200_response_determines_outcome(
-    error: str | None, kind: OutcomeKind, slack: Provider, serve: Serve, sending: AttemptContext
+    error: str | None, kind: OutcomeKind, slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve_slack_methods(serve, chat_postMessage={"ok": False, "error": error})
-    assert slack.apply(build_access(server), POST, sending).kind is kind
+    assert slack.apply(build_access(server), POST, attempt_context).kind is kind
 
 
 def test_missing_history_scope_makes_post_unreadable(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("slack", scopes=["chat:write", "channels:read"])
-    observation = slack.observe(access, POST, sending)
+    observation = slack.observe(access, POST, attempt_context)
     assert observation.seen is ObservedState.UNREADABLE
     assert "history" in observation.summary
     assert "history" in {finding.code for finding in slack.check(access) if finding.level == "warning"}
-    assert slack.apply(access, POST, sending).kind is OutcomeKind.SUCCEEDED
-    verification = slack.verify(access, POST, sending)
+    assert slack.apply(access, POST, attempt_context).kind is OutcomeKind.SUCCEEDED
+    verification = slack.verify(access, POST, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert "could not be read back" in verification.message
 
 
 def test_matching_message_without_metadata_is_unreadable(
-    slack: Provider, serve: Serve, sending: AttemptContext
+    slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     twin = {"ts": "1.2", "text": "Rolled back &lt;!channel&gt; &amp; done"}
     server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [twin]})
-    assert slack.observe(build_access(server), POST, sending).seen is ObservedState.UNREADABLE
-    assert slack.verify(build_access(server), POST, sending).proof is VerificationStatus.SATISFIED
+    assert slack.observe(build_access(server), POST, attempt_context).seen is ObservedState.UNREADABLE
+    assert slack.verify(build_access(server), POST, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_older_pages_are_searched_too(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    slack.apply(access, POST, sending)
+    slack.apply(access, POST, attempt_context)
     for number in range(210):
         simulators.run_action(
             "slack", "say", organisation="motion-mavericks", channel="incidents", text=f"Noise {number}"
         )
-    assert slack.observe(access, POST, sending).seen is ObservedState.DESIRED
+    assert slack.observe(access, POST, attempt_context).seen is ObservedState.DESIRED
 
 
-def test_post_only_endpoint_is_sufficient(slack: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_post_only_endpoint_is_sufficient(slack: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve_slack_methods(serve, chat_postMessage={"ok": True, "ts": "1.2"}, auth_test={"ok": True})
     config = build_access(server, "incidents")
-    assert slack.observe(config, POST, sending).seen is ObservedState.UNREADABLE
-    assert slack.apply(config, POST, sending).kind is OutcomeKind.SUCCEEDED
-    assert slack.verify(config, POST, sending).proof is VerificationStatus.SATISFIED
+    assert slack.observe(config, POST, attempt_context).seen is ObservedState.UNREADABLE
+    assert slack.apply(config, POST, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert slack.verify(config, POST, attempt_context).proof is VerificationStatus.SATISFIED
     assert "error" not in {finding.level for finding in slack.check(config)}
 
 
@@ -160,8 +162,8 @@ def test_preflight_reports_token_and_channel_errors(
     assert simulators.journal("slack") == []
 
 
-def test_overlong_text_is_rejected(slack: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
-    assert slack.apply(access, ActionCall("post", {"text": "x" * 40_001}), sending).kind is OutcomeKind.REJECTED
+def test_overlong_text_is_rejected(slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext) -> None:
+    assert slack.apply(access, ActionCall("post", {"text": "x" * 40_001}), attempt_context).kind is OutcomeKind.REJECTED
 
 
 GREETING_TS = "1700000000.000100"
@@ -178,43 +180,45 @@ def list_messages(simulators: Simulators, channel: str = "general") -> list[dict
 
 
 def test_reply_is_found_only_in_its_thread(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert slack.apply(access, REPLY, sending).kind is OutcomeKind.SUCCEEDED
+    assert slack.apply(access, REPLY, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert [message.get("thread_ts") for message in list_messages(simulators)] == [None, GREETING_TS]
-    assert slack.observe(access, REPLY, sending).seen is ObservedState.DESIRED
+    assert slack.observe(access, REPLY, attempt_context).seen is ObservedState.DESIRED
     in_channel = ActionCall("post", {"text": "See https://status.example & wait", "channel": "general"})
-    assert slack.observe(access, in_channel, sending).seen is ObservedState.OTHER
+    assert slack.observe(access, in_channel, attempt_context).seen is ObservedState.OTHER
 
 
 def test_reply_lookup_follows_pagination(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, log: list[str]
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, log: list[str]
 ) -> None:
     noise = {"organisation": "motion-mavericks", "channel": "general", "thread": GREETING_TS}
     for number in range(210):
         simulators.run_action("slack", "say", text=f"Noise {number}", **noise)
-    slack.apply(access, REPLY, sending)
+    slack.apply(access, REPLY, attempt_context)
     log.clear()
-    assert slack.observe(access, REPLY, sending).seen is ObservedState.DESIRED
+    assert slack.observe(access, REPLY, attempt_context).seen is ObservedState.DESIRED
     assert sum("conversations.replies" in line for line in log) == 2
 
 
-def test_missing_thread_is_unreadable(slack: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_missing_thread_is_unreadable(
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     orphan_reply = replace(REPLY, parameters={**REPLY.parameters, "thread": "1600000000.000100"})
-    observation = slack.observe(access, orphan_reply, sending)
+    observation = slack.observe(access, orphan_reply, attempt_context)
     assert (observation.seen, "thread_not_found" in observation.summary) == (ObservedState.UNREADABLE, True)
 
 
 def test_update_is_idempotent(
     slack: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     before = slack.observe(access, UPDATE)
     assert before.seen is ObservedState.OTHER
-    for attempt in (sending, second_attempt):
+    for attempt in (attempt_context, second_attempt):
         assert slack.apply(access, UPDATE, attempt).kind is OutcomeKind.SUCCEEDED
         assert slack.verify(access, UPDATE, attempt).proof is VerificationStatus.SATISFIED
     (message,) = list_messages(simulators)
@@ -223,45 +227,47 @@ def test_update_is_idempotent(
 
 
 def test_update_compares_title_and_keeps_post_marker(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    posted = slack.apply(access, POST, sending)
+    posted = slack.apply(access, POST, attempt_context)
     change = ActionCall("update", {"message": posted.evidence["ts"], "text": POST.parameters["text"], "title": "Over"})
     assert slack.observe(access, change).seen is ObservedState.OTHER
-    slack.apply(access, change, replace(sending, marker="rp-update"))
+    slack.apply(access, change, replace(attempt_context, marker="rp-update"))
     assert slack.observe(access, change).seen is ObservedState.DESIRED
     assert (
         slack.observe(access, replace(change, parameters={**change.parameters, "title": "On"})).seen
         is ObservedState.OTHER
     )
-    assert slack.observe(access, POST, sending).seen is ObservedState.DESIRED
+    assert slack.observe(access, POST, attempt_context).seen is ObservedState.DESIRED
     assert len(list_messages(simulators, "incidents")) == 1
 
 
 def test_update_is_recognised_despite_slack_url_formatting(
-    slack: Provider, serve: Serve, sending: AttemptContext
+    slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     stored = {"ts": GREETING_TS, "text": "See <https://status.example> &amp; wait"}
     server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [stored]})
     call = replace(UPDATE, parameters={**UPDATE.parameters, "channel": "C0123456"})
     assert slack.observe(build_access(server), call).seen is ObservedState.DESIRED
     twin = ActionCall("post", {"text": "See https://status.example & wait"})
-    assert slack.observe(build_access(server), twin, sending).seen is ObservedState.UNREADABLE
+    assert slack.observe(build_access(server), twin, attempt_context).seen is ObservedState.UNREADABLE
 
 
 @pytest.mark.parametrize("error", ["message_not_found", "cant_update_message", "edit_window_closed"])
 def test_uneditable_message_is_rejected_with_explanation(
-    error: str, slack: Provider, serve: Serve, sending: AttemptContext
+    error: str, slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve_slack_methods(serve, chat_update={"ok": False, "error": error})
-    outcome = slack.apply(build_access(server), ActionCall("update", {"message": GREETING_TS, "text": "x"}), sending)
+    outcome = slack.apply(
+        build_access(server), ActionCall("update", {"message": GREETING_TS, "text": "x"}), attempt_context
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert error in outcome.message
     assert "Nothing was updated." in outcome.message
 
 
 def test_title_facts_and_link_become_blocks_with_escaped_mentions(
-    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     parameters = {
         "text": "Back <!here>",
@@ -269,7 +275,7 @@ def test_title_facts_and_link_become_blocks_with_escaped_mentions(
         "facts": ["Severity: P1", "By: <@U123>"],
         "link": "https://portal.example/rollbacks/7",
     }
-    assert slack.apply(access, ActionCall("post", parameters), sending).kind is OutcomeKind.SUCCEEDED
+    assert slack.apply(access, ActionCall("post", parameters), attempt_context).kind is OutcomeKind.SUCCEEDED
     (message,) = list_messages(simulators, "incidents")
     header, section, facts, button = message["blocks"]
     assert header["text"]["text"] == "Rolled back"
@@ -294,12 +300,12 @@ def test_invalid_blocks_are_rejected_before_sending(
     overrides: dict[str, Any],
     slack: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     call = ActionCall("post", {"text": "Hello", **overrides})
     assert slack.problems(call)
-    assert slack.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert slack.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("slack") == []
 
 

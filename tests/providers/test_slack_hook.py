@@ -115,9 +115,9 @@ def test_button_click_is_acknowledged_and_dispatched_once(
         "block_actions",
         BUTTON_PAYLOAD["trigger_id"],
     )
-    assert webhook["told"]["actions"][0]["value"] == "v"
-    assert webhook["told"]["response_url"] == BUTTON_PAYLOAD["response_url"]
-    assert "token" not in webhook["told"]
+    assert webhook["payload"]["actions"][0]["value"] == "v"
+    assert webhook["payload"]["response_url"] == BUTTON_PAYLOAD["response_url"]
+    assert "token" not in webhook["payload"]
     event = Event.objects.get(kind="hook.received")
     assert "old-verification-token" not in json.dumps([event.text, event.details])
 
@@ -129,7 +129,10 @@ def test_slash_command_is_dispatched_with_its_text(
     assert (response.status_code, response.json()["response_type"]) == (200, "ephemeral")
     assert "Link it" in response.json()["text"]
     assert received_webhooks[0]["event"] == "/rollback"
-    assert (received_webhooks[0]["told"]["type"], received_webhooks[0]["told"]["text"]) == ("slash_command", "portal")
+    assert (received_webhooks[0]["payload"]["type"], received_webhooks[0]["payload"]["text"]) == (
+        "slash_command",
+        "portal",
+    )
 
 
 def test_url_verification_returns_challenge(connection: Connection) -> None:
@@ -239,7 +242,7 @@ def test_non_slack_response_url_is_dropped(
     connection: Connection, received_webhooks: list[dict[str, Any]], url: str
 ) -> None:
     assert post_webhook(connection, encode_form({**BUTTON_PAYLOAD, "response_url": url})).status_code == 200
-    assert "response_url" not in received_webhooks[0]["told"]
+    assert "response_url" not in received_webhooks[0]["payload"]
 
 
 def test_click_without_trigger_id_is_keyed_by_message_user_and_time(

@@ -100,34 +100,34 @@ def sql() -> Provider:
 
 
 def test_a_script_is_committed_with_a_count_for_each_statement(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any, log: list[str]
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any, log: list[str]
 ) -> None:
     call = build_script_call(
         f"{FIX_SQL}; -- again; and\nDELETE FROM orders WHERE note = 'n;n' AND id = 1;", expected_rows=3
     )
-    outcome = sql.apply(access, call, sending)
+    outcome = sql.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert outcome.evidence == {"statements": ["1. UPDATE 2.", "2. DELETE 1."], "rows": 3}
     assert count_lost_orders(orders_db) == 0
-    assert sql.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    assert sql.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
     assert any("COMMIT" in line for line in log)
     assert get_password() not in "".join(log) + repr(outcome)
 
 
 def test_unexpected_row_count_rolls_back(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, build_script_call(FIX_SQL, expected_rows=3), sending)
+    outcome = sql.apply(access, build_script_call(FIX_SQL, expected_rows=3), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "hit 2 rows where 3 were expected" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
 def test_error_in_last_statement_rolls_back_all(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     outcome = sql.apply(
-        access, build_script_call(f"{FIX_SQL}; INSERT INTO orders VALUES (1, 'secret-row', 'x')"), sending
+        access, build_script_call(f"{FIX_SQL}; INSERT INTO orders VALUES (1, 'secret-row', 'x')"), attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "23505" in outcome.message
@@ -136,23 +136,25 @@ def test_error_in_last_statement_rolls_back_all(
 
 
 def test_failed_verification_query_rolls_back(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, build_verified_script_call("UPDATE orders SET state = 'open' WHERE id = 4"), sending)
+    outcome = sql.apply(
+        access, build_verified_script_call("UPDATE orders SET state = 'open' WHERE id = 4"), attempt_context
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "its own query gives “1”, not “0”" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
 def test_script_with_query_is_observable_before_and_after(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     call = build_verified_script_call(FIX_SQL)
     before = sql.observe(access, call)
     assert (before.seen, dict(before.identity)) == (ObservedState.OTHER, {"value": "2"})
-    assert sql.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert sql.observe(access, call, sending).seen is ObservedState.DESIRED
-    assert sql.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    assert sql.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert sql.observe(access, call, attempt_context).seen is ObservedState.DESIRED
+    assert sql.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_script_without_query_is_unreadable(sql: Provider, access: ConnectionConfig) -> None:
@@ -161,55 +163,64 @@ def test_script_without_query_is_unreadable(sql: Provider, access: ConnectionCon
 
 @pytest.mark.parametrize("delivered", [True, False], ids=["committed", "never arrived"])
 def test_lost_commit_response_is_ambiguous_until_observed(
-    delivered: bool, sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, orders_db: Any
+    delivered: bool,
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    relay: Relay,
+    orders_db: Any,
 ) -> None:
     call = build_verified_script_call(FIX_SQL)
     relay.cut_at, relay.deliver = COMMIT, delivered
-    outcome = sql.apply(access, call, sending)
+    outcome = sql.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
     assert "look at the provider's state" in outcome.message
     relay.cut_at = b""
     relay.swallowing.clear()
-    assert sql.observe(access, call, sending).seen is (ObservedState.DESIRED if delivered else ObservedState.OTHER)
+    assert sql.observe(access, call, attempt_context).seen is (
+        ObservedState.DESIRED if delivered else ObservedState.OTHER
+    )
     assert count_lost_orders(orders_db) == (0 if delivered else 2)
 
 
 def test_disconnect_before_commit_changes_nothing(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, relay: Relay, orders_db: Any
 ) -> None:
     relay.cut_at = b"UPDATE orders"
-    outcome = sql.apply(access, build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(access, build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "nothing was changed" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
 def test_lock_timeout_rolls_back_and_retries_later(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
         other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
-        outcome = sql.apply(access, build_script_call(FIX_SQL, lock_seconds=0.1), sending)
+        outcome = sql.apply(access, build_script_call(FIX_SQL, lock_seconds=0.1), attempt_context)
     assert (outcome.kind, "55P03" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
 def test_statement_timeout_rolls_back_and_retries_later(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, build_script_call(f"{FIX_SQL}; SELECT pg_sleep(9)", statement_seconds=0.1), sending)
+    outcome = sql.apply(
+        access, build_script_call(f"{FIX_SQL}; SELECT pg_sleep(9)", statement_seconds=0.1), attempt_context
+    )
     assert (outcome.kind, "57014" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
 def test_unresponsive_server_is_abandoned_at_deadline(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"postgresql://127.0.0.1:{listener.getsockname()[1]}/{DATABASE_NAME}"
         started_at = time.monotonic()
         outcome = sql.apply(
-            replace(access, base_url=url), build_script_call(FIX_SQL), replace(sending, deadline_seconds=1.0)
+            replace(access, base_url=url), build_script_call(FIX_SQL), replace(attempt_context, deadline_seconds=1.0)
         )
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert time.monotonic() - started_at < 4
@@ -225,23 +236,29 @@ def test_stalled_connection_is_abandoned_at_deadline(
     kind: OutcomeKind,
     sql: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     relay: Relay,
     orders_db: Any,
 ) -> None:
     relay.cut_at, relay.hold = stall_at, True
-    outcome = sql.apply(access, build_script_call(FIX_SQL), replace(sending, deadline_seconds=0.4))
+    outcome = sql.apply(access, build_script_call(FIX_SQL), replace(attempt_context, deadline_seconds=0.4))
     assert (outcome.kind, "the time was over" in outcome.message) == (kind, True), outcome.message
     assert count_lost_orders(orders_db) == (0 if stall_at == COMMIT else 2)
 
 
 def test_attempts_of_same_step_never_run_concurrently(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    second_attempt: AttemptContext,
+    orders_db: Any,
 ) -> None:
     call = build_verified_script_call(FIX_SQL)
     with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
         other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
-        blocked_thread = threading.Thread(target=sql.apply, args=(access, with_long_lock_timeout(call), sending))
+        blocked_thread = threading.Thread(
+            target=sql.apply, args=(access, with_long_lock_timeout(call), attempt_context)
+        )
         blocked_thread.start()
         wait_for_lock(orders_db)
         assert sql.observe(access, call, second_attempt).in_progress
@@ -272,20 +289,22 @@ def wait_for_lock(rows: psycopg.Connection[Any]) -> None:
 
 @pytest.mark.parametrize("permits", [[False], [True, False]], ids=["at the beginning", "before the COMMIT"])
 def test_revoked_permit_rolls_back(
-    permits: list[bool], sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    permits: list[bool], sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     permit_results = iter(permits)
-    outcome = sql.apply(access, build_script_call(FIX_SQL), replace(sending, permit=lambda: next(permit_results)))
+    outcome = sql.apply(
+        access, build_script_call(FIX_SQL), replace(attempt_context, permit=lambda: next(permit_results))
+    )
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert count_lost_orders(orders_db) == 2
 
 
 def test_timeouts_apply_within_script(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     text = "CREATE TABLE told AS SELECT current_setting('statement_timeout') s, current_setting('lock_timeout') l"
     assert (
-        sql.apply(access, build_script_call(text, statement_seconds=2, lock_seconds=1), sending).kind
+        sql.apply(access, build_script_call(text, statement_seconds=2, lock_seconds=1), attempt_context).kind
         is OutcomeKind.SUCCEEDED
     )
     assert orders_db.execute("SELECT s, l FROM told").fetchone() == ("2s", "1s")
@@ -297,25 +316,29 @@ COPY_CALL = ActionCall("copy_tables", {"tables": ["orders"], "copy": "RB-7"})
 
 
 def test_table_copy_is_complete_and_idempotent(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    second_attempt: AttemptContext,
+    orders_db: Any,
 ) -> None:
     assert sql.action("copy_tables").risk is Risk.SAFE
     assert sql.observe(access, COPY_CALL).seen is ObservedState.OTHER
-    outcome = sql.apply(access, COPY_CALL, sending)
+    outcome = sql.apply(access, COPY_CALL, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert "orders: 5 rows." in outcome.message
-    assert sql.verify(access, COPY_CALL, sending).proof is VerificationStatus.SATISFIED
+    assert sql.verify(access, COPY_CALL, attempt_context).proof is VerificationStatus.SATISFIED
     orders_db.execute("DELETE FROM orders")
     assert "there already" in sql.apply(access, COPY_CALL, second_attempt).message
     assert orders_db.execute('SELECT count(*) FROM "rollback_copy_rb-7".orders').fetchone() == (5,)
 
 
 def test_new_copy_preserves_copy_from_earlier_run(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     orders_db.execute("INSERT INTO orders VALUES (6, 'open', 'written since')")
-    later = replace(sending, idempotency_key="idem-2", marker="rp-marker-2")
+    later = replace(attempt_context, idempotency_key="idem-2", marker="rp-marker-2")
     assert sql.observe(access, COPY_CALL).seen is ObservedState.OTHER
     assert sql.observe(access, COPY_CALL, later).seen is ObservedState.OTHER
     outcome = sql.apply(access, COPY_CALL, later)
@@ -331,35 +354,39 @@ def test_new_copy_preserves_copy_from_earlier_run(
 
 
 def test_a_copy_of_other_tables_is_not_replaced(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     orders_db.execute("CREATE TABLE invoices (id int)")
-    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     other_call = ActionCall("copy_tables", {"tables": ["invoices"], "copy": "RB-7"})
-    rejection = sql.apply(access, other_call, replace(sending, marker="rp-marker-2"))
+    rejection = sql.apply(access, other_call, replace(attempt_context, marker="rp-marker-2"))
     assert rejection.kind is OutcomeKind.REJECTED
     assert "already, without invoices" in rejection.message
 
 
 def test_copy_with_missing_table_creates_nothing(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     call = ActionCall("copy_tables", {"tables": ["orders", "nowhere"], "copy": "RB-7"})
-    assert sql.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert sql.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert orders_db.execute("SELECT 1 FROM pg_namespace WHERE nspname = 'rollback_copy_rb-7'").fetchone() is None
 
 
 def test_script_requires_its_safety_copy(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    second_attempt: AttemptContext,
+    orders_db: Any,
 ) -> None:
     call = build_script_call("DELETE FROM orders", copy="RB-7")
     preview = sql.airlock(access, call)
     assert preview is not None
     assert "does not run without it" in preview.safety_copy
-    rejection = sql.apply(access, call, sending)
+    rejection = sql.apply(access, call, attempt_context)
     assert rejection.kind is OutcomeKind.REJECTED
     assert "is not there" in rejection.message
-    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     updated_preview = sql.airlock(access, call)
     assert updated_preview is not None
     assert updated_preview.safety_copy.startswith(
@@ -370,10 +397,10 @@ def test_script_requires_its_safety_copy(
 
 
 def test_script_rejects_copy_from_earlier_run(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    assert sql.apply(access, COPY_CALL, replace(sending, run="3fa9c1d2e4b6")).kind is OutcomeKind.SUCCEEDED
-    later = replace(sending, run="77b0aa51c9f0", idempotency_key="idem-2", marker="rp-marker-2")
+    assert sql.apply(access, COPY_CALL, replace(attempt_context, run="3fa9c1d2e4b6")).kind is OutcomeKind.SUCCEEDED
+    later = replace(attempt_context, run="77b0aa51c9f0", idempotency_key="idem-2", marker="rp-marker-2")
     outcome = sql.apply(access, build_script_call("DELETE FROM orders", copy="RB-7"), later)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "is of another run" in outcome.message
@@ -386,11 +413,11 @@ def test_script_rejects_stale_copy(
     schema_comment: str,
     sql: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     orders_db: Any,
 ) -> None:
-    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     orders_db.execute(f"COMMENT ON SCHEMA \"rollback_copy_rb-7\" IS '{schema_comment}'")
     call = build_script_call("DELETE FROM orders", copy="RB-7")
     preview = sql.airlock(access, call)
@@ -449,11 +476,11 @@ FORBIDDEN_SCRIPTS = {
 
 @pytest.mark.parametrize("text", FORBIDDEN_SCRIPTS, ids=FORBIDDEN_SCRIPTS.get)
 def test_script_that_escapes_transaction_is_rejected_before_connecting(
-    text: str, sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay
+    text: str, sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, relay: Relay
 ) -> None:
     (problem,) = sql.problems(build_script_call(text))
     assert FORBIDDEN_SCRIPTS[text] in problem
-    assert sql.apply(access, build_script_call(text), sending).kind is OutcomeKind.REJECTED
+    assert sql.apply(access, build_script_call(text), attempt_context).kind is OutcomeKind.REJECTED
     assert relay.connections == 0
 
 
@@ -469,18 +496,18 @@ ALLOWED_SCRIPTS = [
 
 @pytest.mark.parametrize("text", ALLOWED_SCRIPTS, ids=range(len(ALLOWED_SCRIPTS)))
 def test_statement_splitting_matches_postgres(
-    text: str, sql: Provider, access: ConnectionConfig, sending: AttemptContext
+    text: str, sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     assert sql.problems(build_script_call(text)) == []
-    outcome = sql.apply(access, build_script_call(text), sending)
+    outcome = sql.apply(access, build_script_call(text), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
 def test_a_procedure_that_commits_is_stopped_by_the_server(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     orders_db.execute("CREATE PROCEDURE sly() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'")
-    outcome = sql.apply(access, build_script_call(f"{FIX_SQL}; CALL sly()"), sending)
+    outcome = sql.apply(access, build_script_call(f"{FIX_SQL}; CALL sly()"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert count_lost_orders(orders_db) == 2
 
@@ -556,14 +583,14 @@ def test_nothing_is_sent_while_scripts_are_disabled(
     env_value: str,
     sql: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     relay: Relay,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("SQL_SCRIPTS", env_value)
     for call in (build_script_call(FIX_SQL), build_verified_script_call(FIX_SQL), COPY_CALL):
         assert "switched off" in sql.problems(call)[0]
-        assert sql.apply(access, call, sending).kind is OutcomeKind.REJECTED
+        assert sql.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     (finding,) = sql.check(access)
     assert (finding.level, "SQL_SCRIPTS=on" in finding.message) == ("error", True)
     assert sql.examine(access, ActionCall("query", {"query": "SELECT 1"})).holds is None
@@ -571,12 +598,16 @@ def test_nothing_is_sent_while_scripts_are_disabled(
 
 
 def test_a_private_address_is_refused_when_it_is_saved_and_when_it_is_used(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, monkeypatch: pytest.MonkeyPatch
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    relay: Relay,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
     with pytest.raises(InvalidInputError, match="Address not allowed"):
         validate.clean_base_url(access.base_url, sql.address_schemes)
-    outcome = sql.apply(access, build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(access, build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "Address not allowed" in outcome.message
     assert "Address not allowed" in sql.check(access)[0].message
@@ -609,7 +640,7 @@ def test_internal_address_is_blocked_in_any_notation(
     host: str,
     sql: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     relay: Relay,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -617,12 +648,16 @@ def test_internal_address_is_blocked_in_any_notation(
     url = f"postgresql://{host}:{relay.port}/{DATABASE_NAME}"
     with pytest.raises(InvalidInputError, match="Address not allowed"):
         validate.clean_base_url(url, sql.address_schemes)
-    outcome = sql.apply(replace(access, base_url=url), build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(replace(access, base_url=url), build_script_call(FIX_SQL), attempt_context)
     assert (outcome.kind, relay.connections) == (OutcomeKind.NOT_SENT, 0)
 
 
 def test_connection_uses_validated_address_despite_libpq_environment(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, monkeypatch: pytest.MonkeyPatch
+    sql: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    relay: Relay,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     # libpq would choose the target from these variables; the adapter passes it the validated address instead.
     for name, value in {
@@ -633,14 +668,14 @@ def test_connection_uses_validated_address_despite_libpq_environment(
     }.items():
         monkeypatch.setenv(name, value)
     hostname_access = replace(access, base_url=f"postgresql://localhost:{relay.port}/{DATABASE_NAME}")
-    outcome = sql.apply(hostname_access, build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(hostname_access, build_script_call(FIX_SQL), attempt_context)
     assert (outcome.kind, relay.connections) == (OutcomeKind.SUCCEEDED, 1), outcome.message
 
 
 def test_url_without_database_is_not_contacted(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    outcome = sql.apply(replace(access, base_url="postgresql://127.0.0.1"), build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(replace(access, base_url="postgresql://127.0.0.1"), build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "127.0.0.1:5432/name" in outcome.message
 
@@ -660,9 +695,9 @@ def test_a_connection_can_be_saved(access: ConnectionConfig) -> None:
 
 
 def test_server_without_tls_is_rejected_when_tls_is_required(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    outcome = sql.apply(replace(access, settings={"user": get_user()}), build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(replace(access, settings={"user": get_user()}), build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.NOT_SENT
 
 
@@ -682,7 +717,7 @@ def test_certificate_is_verified_against_requested_host(
     kind: OutcomeKind,
     sql: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     relay: Relay,
     tmp_path: Path,
 ) -> None:
@@ -690,19 +725,19 @@ def test_certificate_is_verified_against_requested_host(
     relay.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     relay.tls.load_cert_chain(file)
     tls_settings = {"user": get_user(), "tls": mode, **({"ca_certificate": file.read_text()} if trusted else {})}
-    outcome = sql.apply(replace(access, settings=tls_settings), build_script_call(FIX_SQL), sending)
+    outcome = sql.apply(replace(access, settings=tls_settings), build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is kind, outcome.message
     assert "certificate" in outcome.message or kind is OutcomeKind.SUCCEEDED
 
 
 def test_password_echoed_by_server_is_masked(
-    sql: Provider, access: ConnectionConfig, sending: AttemptContext, log: list[str]
+    sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, log: list[str]
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=echo_password, args=(listener,), daemon=True).start()
         url = f"postgresql://127.0.0.1:{listener.getsockname()[1]}/{DATABASE_NAME}"
         echo_access = replace(access, base_url=url, credentials={"password": CANARY})
-        outcome = sql.apply(echo_access, build_script_call(FIX_SQL), sending)
+        outcome = sql.apply(echo_access, build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "I got •••" in outcome.message
     assert CANARY not in repr(outcome) + "".join(log)

@@ -46,9 +46,11 @@ def get_component_statuses(simulators: Simulators) -> dict[str, str]:
     return {component["name"]: component["status"] for component in get_page(simulators)["components"].values()}
 
 
-def test_create_sends_all_parameters(access: ConnectionConfig, simulators: Simulators, sending: AttemptContext) -> None:
+def test_create_sends_all_parameters(
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
     overrides = {"status": "identified", "impact": "critical", "components": {"API": "major_outage"}, "notify": False}
-    outcome = STATUSPAGE.apply(access, replace(CREATE, parameters={**CREATE.parameters, **overrides}), sending)
+    outcome = STATUSPAGE.apply(access, replace(CREATE, parameters={**CREATE.parameters, **overrides}), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     incident = list_incidents(simulators)[-1]
     assert outcome.evidence == {"incident": incident["id"], "status": "identified"}
@@ -60,22 +62,22 @@ def test_create_sends_all_parameters(access: ConnectionConfig, simulators: Simul
 
 
 def test_resolved_incident_is_found_after_lost_create_response(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.inject_fault("reset_after", slug="statuspage")
-    assert STATUSPAGE.apply(access, CREATE, sending).kind is OutcomeKind.AMBIGUOUS
-    STATUSPAGE.apply(access, ActionCall("resolve", {"incident": "Share links fail", "body": "Over."}), sending)
-    observation = STATUSPAGE.observe(access, CREATE, sending)
+    assert STATUSPAGE.apply(access, CREATE, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    STATUSPAGE.apply(access, ActionCall("resolve", {"incident": "Share links fail", "body": "Over."}), attempt_context)
+    observation = STATUSPAGE.observe(access, CREATE, attempt_context)
     assert observation.seen is ObservedState.DESIRED
     assert observation.summary == "It is on the incident “Share links fail”, resolved now."
-    assert STATUSPAGE.observe(access, CREATE, replace(sending, marker="another")).seen is ObservedState.OTHER
+    assert STATUSPAGE.observe(access, CREATE, replace(attempt_context, marker="another")).seen is ObservedState.OTHER
 
 
 def test_update_preserves_third_party_metadata(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
-    assert STATUSPAGE.apply(access, UPDATE, sending).kind is OutcomeKind.SUCCEEDED
-    STATUSPAGE.apply(access, UPDATE, replace(sending, marker="rp-marker-2"))
+    assert STATUSPAGE.apply(access, UPDATE, attempt_context).kind is OutcomeKind.SUCCEEDED
+    STATUSPAGE.apply(access, UPDATE, replace(attempt_context, marker="rp-marker-2"))
     (incident,) = list_incidents(simulators)
     assert incident["metadata"] == {
         "jira": {"issue_id": "OPS-7"},
@@ -90,67 +92,67 @@ def test_update_preserves_third_party_metadata(
 
 
 def test_update_without_status_keeps_current_status(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("update", {"incident": OPEN_INCIDENT_ID, "body": "Still looking."})
-    assert STATUSPAGE.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert STATUSPAGE.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     (incident,) = list_incidents(simulators)
     assert (incident["status"], incident["incident_updates"][0]["body"]) == ("investigating", "Still looking.")
 
 
 @pytest.mark.parametrize("resets", [False, True])
 def test_resolve_always_resets_components(
-    resets: bool, access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    resets: bool, access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.update_settings("statuspage", resolve_resets=resets)
     overrides = {"components": {"App": "major_outage", "API": "degraded_performance"}}
-    STATUSPAGE.apply(access, replace(UPDATE, parameters={**UPDATE.parameters, **overrides}), sending)
+    STATUSPAGE.apply(access, replace(UPDATE, parameters={**UPDATE.parameters, **overrides}), attempt_context)
     before = STATUSPAGE.observe(access, RESOLVE)
     assert (before.seen, before.identity) == (ObservedState.OTHER, {"resolved": "no"})
-    assert STATUSPAGE.apply(access, RESOLVE, sending).kind is OutcomeKind.SUCCEEDED
+    assert STATUSPAGE.apply(access, RESOLVE, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert set(get_component_statuses(simulators).values()) == {"operational"}
-    assert STATUSPAGE.verify(access, RESOLVE, sending).proof is VerificationStatus.SATISFIED
+    assert STATUSPAGE.verify(access, RESOLVE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_incident_created_by_earlier_step_is_not_drift(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("resolve", {"incident": "Share links fail", "body": "Over."})
     planned = STATUSPAGE.observe(access, call)
-    STATUSPAGE.apply(access, CREATE, sending)
-    later = STATUSPAGE.observe(access, call, sending)
+    STATUSPAGE.apply(access, CREATE, attempt_context)
+    later = STATUSPAGE.observe(access, call, attempt_context)
     assert (planned.seen, planned.identity) == (later.seen, later.identity)
 
 
 def test_unknown_incident_needs_operator_and_sends_nothing(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
-    outcome = STATUSPAGE.apply(access, ActionCall("update", {"incident": "Nobody's", "body": "x"}), sending)
+    outcome = STATUSPAGE.apply(access, ActionCall("update", {"incident": "Nobody's", "body": "x"}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("statuspage") == []
 
 
 def test_ambiguous_incident_name_requires_id(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
-    STATUSPAGE.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), sending)
-    outcome = STATUSPAGE.apply(access, UPDATE, sending)
+    STATUSPAGE.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), attempt_context)
+    outcome = STATUSPAGE.apply(access, UPDATE, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Give the incident's id instead" in outcome.message
     by_id = ActionCall("update", {"incident": OPEN_INCIDENT_ID, "body": "Found."})
-    assert STATUSPAGE.apply(access, by_id, sending).kind is OutcomeKind.SUCCEEDED
+    assert STATUSPAGE.apply(access, by_id, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_inverse_restores_component_status(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     baseline = STATUSPAGE.observe(access, COMPONENT)
     assert baseline.identity == {"status": "operational"}
-    STATUSPAGE.apply(access, COMPONENT, sending)
+    STATUSPAGE.apply(access, COMPONENT, attempt_context)
     assert get_component_statuses(simulators)["Share links"] == "partial_outage"
     inverse = STATUSPAGE.inverse_of(COMPONENT, baseline)
     assert inverse == ActionCall("component_status", {"component": "Share links", "status": "operational"})
-    STATUSPAGE.apply(access, inverse, sending)
+    STATUSPAGE.apply(access, inverse, attempt_context)
     assert get_component_statuses(simulators)["Share links"] == "operational"
     assert STATUSPAGE.inverse_of(COMPONENT, replace(baseline, identity={"status": "partial_outage"})) is None
     assert STATUSPAGE.inverse_of(COMPONENT, replace(baseline, identity={"status": ""})) is None
@@ -158,38 +160,38 @@ def test_inverse_restores_component_status(
 
 @pytest.mark.parametrize("status", [420, 429])
 def test_rate_limit_retries_after_a_minute(
-    status: int, access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    status: int, access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     simulators.update_settings("statuspage", requests_a_minute=1, limit_status=status)
-    STATUSPAGE.apply(access, CREATE, sending)
-    outcome = STATUSPAGE.apply(access, CREATE, sending)
+    STATUSPAGE.apply(access, CREATE, attempt_context)
+    outcome = STATUSPAGE.apply(access, CREATE, attempt_context)
     assert (outcome.kind, outcome.status, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, status, 60.0)
-    observation = STATUSPAGE.observe(access, CREATE, sending)
+    observation = STATUSPAGE.observe(access, CREATE, attempt_context)
     assert observation.seen is ObservedState.UNREADABLE
     simulators.advance(61)
-    assert STATUSPAGE.apply(access, CREATE, sending).kind is OutcomeKind.SUCCEEDED
+    assert STATUSPAGE.apply(access, CREATE, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_failed_prerequisite_read_is_retryable(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     for fault in ({"kind": "status", "status": 420}, {"kind": "status", "status": 503}, {"kind": "reset_before"}):
         simulators.inject_fault(slug="statuspage", reads=True, times=3, **fault)
-        outcome = STATUSPAGE.apply(access, UPDATE, sending)
+        outcome = STATUSPAGE.apply(access, UPDATE, attempt_context)
         assert (outcome.kind, outcome.retryable) == (OutcomeKind.NOT_SENT, True), fault
         simulators.control("faults", method="DELETE")
     assert simulators.journal("statuspage") == []
 
 
 def test_string_and_list_errors_are_both_handled(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     for error_lists in (False, True):
         simulators.update_settings("statuspage", error_lists=error_lists)
         foreign_access = replace(access, settings={"page_id": "someoneelses"})
-        assert STATUSPAGE.apply(foreign_access, CREATE, sending).kind is OutcomeKind.REJECTED
+        assert STATUSPAGE.apply(foreign_access, CREATE, attempt_context).kind is OutcomeKind.REJECTED
     simulators.inject_fault("status", slug="statuspage", status=422, body='{"error": ["Name is taken"]}')
-    assert "It says: “Name is taken”." in STATUSPAGE.apply(access, CREATE, sending).message
+    assert "It says: “Name is taken”." in STATUSPAGE.apply(access, CREATE, attempt_context).message
 
 
 @pytest.mark.parametrize(
@@ -207,10 +209,10 @@ def test_invalid_parameters_fail_validation(overrides: dict[str, Any], problem: 
 
 
 def test_an_unknown_component_is_refused_by_name(
-    access: ConnectionConfig, simulators: Simulators, sending: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     call = replace(CREATE, parameters={**CREATE.parameters, "components": {"Cellar": "major_outage"}})
-    outcome = STATUSPAGE.apply(access, call, sending)
+    outcome = STATUSPAGE.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "“Cellar”" in outcome.message
     assert simulators.journal("statuspage") == []
@@ -225,7 +227,7 @@ def build_incidents(total: int) -> list[dict[str, Any]]:
     return incident_list
 
 
-def test_our_incident_is_found_on_the_third_page(serve: Serve, sending: AttemptContext) -> None:
+def test_our_incident_is_found_on_the_third_page(serve: Serve, attempt_context: AttemptContext) -> None:
     all_incidents, offsets = build_incidents(201), iter((0, 100, 200))
 
     def serve_next_page(request: Any, connection: Any) -> None:
@@ -238,7 +240,7 @@ def test_our_incident_is_found_on_the_third_page(serve: Serve, sending: AttemptC
     }
     server = serve(respond_by_route(routes))
     access = ConnectionConfig(server.url, {"page_id": "p1"}, {"api_key": "0123456789"})
-    assert STATUSPAGE.observe(access, CREATE, sending).seen is ObservedState.DESIRED
+    assert STATUSPAGE.observe(access, CREATE, attempt_context).seen is ObservedState.DESIRED
     assert server.requests[0].headers["authorization"] == "OAuth 0123456789"
     assert [request.target.partition("?")[2] for request in server.requests[1:]] == [
         "page=1&limit=100",
@@ -247,10 +249,10 @@ def test_our_incident_is_found_on_the_third_page(serve: Serve, sending: AttemptC
     ]
 
 
-def test_response_for_another_incident_is_ambiguous(serve: Serve, sending: AttemptContext) -> None:
+def test_response_for_another_incident_is_ambiguous(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(201, {"id": "i1", "name": "Another", "status": "investigating"}))
     access = ConnectionConfig(server.url, {"page_id": "p1"}, {"api_key": "0123456789"})
-    assert STATUSPAGE.apply(access, CREATE, sending).kind is OutcomeKind.AMBIGUOUS
+    assert STATUSPAGE.apply(access, CREATE, attempt_context).kind is OutcomeKind.AMBIGUOUS
 
 
 def test_preflight_reports_page_components_and_open_incidents(access: ConnectionConfig) -> None:

@@ -58,18 +58,18 @@ def get_project_state(simulators: Simulators) -> dict[str, Any]:
 
 
 def test_restore_completes_when_project_is_back_up(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = build_pitr_call()
-    outcome = supabase.apply(access, call, sending)
+    outcome = supabase.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert "RESTORING" in outcome.message
-    assert supabase.observe(access, call, sending).in_progress
-    verification = supabase.verify(access, call, sending)
+    assert supabase.observe(access, call, attempt_context).in_progress
+    verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert "must not be interrupted" in verification.message
     simulators.advance(700)
-    verification = supabase.verify(access, call, sending)
+    verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert [mark for mark, _ in verification.readings] == ["done"] * 3
     after = get_project_state(simulators)
@@ -87,37 +87,37 @@ def test_restore_actions_are_uninterruptible_unrepeatable_and_slow(supabase: Pro
 
 
 def test_accepted_restore_is_pending_until_it_has_run(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", begins_after_seconds=60)
-    assert supabase.apply(access, RESTORE_BACKUP, sending).kind is OutcomeKind.SUCCEEDED
-    verification = supabase.verify(access, RESTORE_BACKUP, sending)
+    assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is OutcomeKind.SUCCEEDED
+    verification = supabase.verify(access, RESTORE_BACKUP, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert "has not begun" in verification.message
     simulators.advance(61)
-    assert "restoring" in supabase.verify(access, RESTORE_BACKUP, sending).message
+    assert "restoring" in supabase.verify(access, RESTORE_BACKUP, attempt_context).message
     simulators.advance(700)
-    assert supabase.verify(access, RESTORE_BACKUP, sending).proof is VerificationStatus.SATISFIED
+    assert supabase.verify(access, RESTORE_BACKUP, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_postgres_start_before_run_does_not_prove_restore(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     started_at = datetime.now(UTC)
     assert (
-        limits.get_earliest_restart_time(access, build_pitr_call(), replace(sending, run_started_at=started_at))
+        limits.get_earliest_restart_time(access, build_pitr_call(), replace(attempt_context, run_started_at=started_at))
         == started_at - limits.MAX_CLOCK_SKEW
     )
 
 
 def test_stuck_restore_stays_pending_and_points_to_support(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", restore_ends="never")
     call = build_pitr_call()
-    supabase.apply(access, call, sending)
+    supabase.apply(access, call, attempt_context)
     simulators.advance(supabase.action("restore_to_time").gives_up_seconds)
-    verification = supabase.verify(access, call, sending)
+    verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert supabase.support in verification.message
     check_result = supabase.examine(access, ActionCall("project_active", {}))
@@ -126,33 +126,33 @@ def test_stuck_restore_stays_pending_and_points_to_support(
 
 
 def test_failed_restore_fails_verification_and_points_to_support(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", restore_ends="failed")
-    supabase.apply(access, RESTORE_BACKUP, sending)
+    supabase.apply(access, RESTORE_BACKUP, attempt_context)
     simulators.advance(700)
-    verification = supabase.verify(access, RESTORE_BACKUP, sending)
+    verification = supabase.verify(access, RESTORE_BACKUP, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert supabase.support in verification.message
     assert {finding.code: finding.level for finding in supabase.check(access)}["state"] == "error"
 
 
 def test_restore_is_pending_while_database_is_unhealthy(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    supabase.apply(access, RESTORE_BACKUP, sending)
+    supabase.apply(access, RESTORE_BACKUP, attempt_context)
     simulators.advance(700)
     simulators.update_settings("supabase", unhealthy=["db"])
-    verification = supabase.verify(access, RESTORE_BACKUP, sending)
+    verification = supabase.verify(access, RESTORE_BACKUP, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert "UNHEALTHY" in verification.message
 
 
 def test_restore_during_another_restore_needs_operator(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("supabase", "restored", organisation="motion-mavericks", seconds_ago=600)
-    outcome = supabase.apply(access, build_pitr_call(), sending)
+    outcome = supabase.apply(access, build_pitr_call(), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert get_project_state(simulators)["restores"] == 1
     assert simulators.journal("supabase") == []
@@ -173,27 +173,27 @@ def test_a_restore_begins_only_on_a_project_that_is_up(
     kind: OutcomeKind,
     supabase: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.update_settings("supabase", status=status)
-    assert supabase.apply(access, RESTORE_BACKUP, sending).kind is kind
+    assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is kind
     preview = supabase.airlock(access, RESTORE_BACKUP)
     assert preview is not None
     assert bool(preview.refusals) is (kind is not OutcomeKind.SUCCEEDED)
 
 
 def test_restore_requires_available_safety_copy(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("restore_backup", {"backup": 4006, "restore_point": "before-inc-1"})
-    outcome = supabase.apply(access, call, sending)
+    outcome = supabase.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "create_restore_point" in outcome.message
-    assert supabase.apply(access, CREATE_POINT, sending).kind is OutcomeKind.SUCCEEDED
-    assert "PENDING" in supabase.apply(access, call, sending).message
+    assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert "PENDING" in supabase.apply(access, call, attempt_context).message
     simulators.advance(10)
-    assert supabase.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert supabase.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_restore_must_declare_one_valid_safety_copy(supabase: Provider) -> None:
@@ -209,9 +209,9 @@ def test_restore_must_declare_one_valid_safety_copy(supabase: Provider) -> None:
 
 
 def test_restore_points_are_scoped_to_their_run(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    first_run, second_run = replace(sending, run="3fa9c1d2e4b6"), replace(sending, run="77b0aa51c9f0")
+    first_run, second_run = replace(attempt_context, run="3fa9c1d2e4b6"), replace(attempt_context, run="77b0aa51c9f0")
     restore = ActionCall("restore_backup", {"backup": 4006, "restore_point": "before-inc-1"})
     assert supabase.apply(access, CREATE_POINT, first_run).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
@@ -225,13 +225,13 @@ def test_restore_points_are_scoped_to_their_run(
 
 
 def test_two_steps_of_a_run_do_not_share_a_restore_point(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    assert supabase.apply(access, CREATE_POINT, sending).kind is OutcomeKind.SUCCEEDED
+    assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
-    observation = supabase.observe(access, CREATE_POINT, replace(sending, baseline_readings=None))
+    observation = supabase.observe(access, CREATE_POINT, replace(attempt_context, baseline_readings=None))
     assert observation.seen is ObservedState.OTHER
-    outcome = supabase.apply(access, CREATE_POINT, replace(sending, baseline_readings=observation.readings))
+    outcome = supabase.apply(access, CREATE_POINT, replace(attempt_context, baseline_readings=observation.readings))
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Choose another name" in outcome.message
 
@@ -239,13 +239,13 @@ def test_two_steps_of_a_run_do_not_share_a_restore_point(
 def test_restore_point_creation_is_idempotent(
     supabase: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.inject_fault("reset_after", slug="supabase")
-    assert supabase.apply(access, CREATE_POINT, sending).kind is OutcomeKind.AMBIGUOUS
-    assert supabase.observe(access, CREATE_POINT, sending).in_progress
+    assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.AMBIGUOUS
+    assert supabase.observe(access, CREATE_POINT, attempt_context).in_progress
     assert supabase.apply(access, CREATE_POINT, second_attempt).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
     assert supabase.verify(access, CREATE_POINT, second_attempt).proof is VerificationStatus.SATISFIED
@@ -253,37 +253,37 @@ def test_restore_point_creation_is_idempotent(
 
 
 def test_failed_restore_point_fails_verification(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", point_ends="FAILED")
-    supabase.apply(access, CREATE_POINT, sending)
+    supabase.apply(access, CREATE_POINT, attempt_context)
     simulators.advance(10)
-    assert supabase.verify(access, CREATE_POINT, sending).proof is VerificationStatus.VIOLATED
+    assert supabase.verify(access, CREATE_POINT, attempt_context).proof is VerificationStatus.VIOLATED
 
 
 def test_account_without_restore_points_can_use_manual_copy(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", restore_points=False)
     assert {finding.code: finding.level for finding in supabase.check(access)}["restore-points"] == "warning"
-    assert supabase.apply(access, CREATE_POINT, sending).kind is OutcomeKind.REJECTED
-    assert supabase.apply(access, build_pitr_call(), sending).kind is OutcomeKind.REJECTED
+    assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.REJECTED
+    assert supabase.apply(access, build_pitr_call(), attempt_context).kind is OutcomeKind.REJECTED
     preview = supabase.airlock(access, build_pitr_call(**MANUAL_COPY))
     assert preview is not None
     assert "dump" in preview.safety_copy
-    assert supabase.apply(access, build_pitr_call(**MANUAL_COPY), sending).kind is OutcomeKind.SUCCEEDED
+    assert supabase.apply(access, build_pitr_call(**MANUAL_COPY), attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 def test_restore_to_point_recovers_its_data(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    supabase.apply(access, build_pitr_call(), sending)
+    supabase.apply(access, build_pitr_call(), attempt_context)
     simulators.advance(700)
     assert "v2.31.0" not in get_project_state(simulators)["holds"]
     restore_call = ActionCall("restore_to_point", {"name": "before-release", **MANUAL_COPY})
-    assert supabase.apply(access, restore_call, sending).kind is OutcomeKind.SUCCEEDED
+    assert supabase.apply(access, restore_call, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(700)
-    assert supabase.verify(access, restore_call, sending).proof is VerificationStatus.SATISFIED
+    assert supabase.verify(access, restore_call, attempt_context).proof is VerificationStatus.SATISFIED
     assert "v2.31.0" in get_project_state(simulators)["holds"]
 
 
@@ -312,11 +312,11 @@ def test_a_time_outside_of_the_window_is_refused_before_it_is_sent(
     span: dict[str, float],
     supabase: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
     call = ActionCall("restore_to_time", {"time": format_time_ago(**span), **RESTORE_POINT_COPY})
-    outcome = supabase.apply(access, call, sending)
+    outcome = supabase.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "outside" in outcome.message
     assert supabase.examine(access, ActionCall("restore_window", {"time": format_time_ago(**span)})).holds is False
@@ -324,22 +324,24 @@ def test_a_time_outside_of_the_window_is_refused_before_it_is_sent(
 
 
 def test_without_the_add_on_only_daily_backups_are_restored(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", pitr=False)
-    assert "restore_backup" in supabase.apply(access, build_pitr_call(), sending).message
+    assert "restore_backup" in supabase.apply(access, build_pitr_call(), attempt_context).message
     preview = supabase.airlock(access, build_pitr_call())
     assert preview is not None
     assert "add-on" in preview.refusals[0]
     assert {finding.code: finding.level for finding in supabase.check(access)}["pitr"] == "warning"
-    assert supabase.apply(access, RESTORE_BACKUP, sending).kind is OutcomeKind.SUCCEEDED
+    assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
 @pytest.mark.parametrize("number", [1, 4099, 4006.5])
 def test_a_backup_that_is_not_listed_is_refused(
-    number: float, supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    number: float, supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = supabase.apply(access, ActionCall("restore_backup", {"backup": number, **RESTORE_POINT_COPY}), sending)
+    outcome = supabase.apply(
+        access, ActionCall("restore_backup", {"backup": number, **RESTORE_POINT_COPY}), attempt_context
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert simulators.journal("supabase") == []
 
@@ -385,10 +387,10 @@ def test_backups_check_lists_ids_and_checks_age(
 
 
 def test_rate_limit_waits_for_reset(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault("status", slug="supabase", status=429)
-    outcome = supabase.apply(access, RESTORE_BACKUP, sending)
+    outcome = supabase.apply(access, RESTORE_BACKUP, attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert 0 < (outcome.retry_after_seconds or 0) <= 60
 
@@ -396,31 +398,31 @@ def test_rate_limit_waits_for_reset(
 def test_lost_response_never_causes_second_restore(
     supabase: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     simulators.inject_fault("reset_after", slug="supabase")
-    assert supabase.apply(access, RESTORE_BACKUP, sending).kind is OutcomeKind.AMBIGUOUS
+    assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is OutcomeKind.AMBIGUOUS
     retry_outcome = supabase.apply(access, RESTORE_BACKUP, second_attempt)
     assert (retry_outcome.kind, retry_outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert get_project_state(simulators)["restores"] == 1
 
 
 def test_read_only_token_is_rejected_on_restore(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", rights="read")
-    outcome = supabase.apply(access, RESTORE_BACKUP, sending)
+    outcome = supabase.apply(access, RESTORE_BACKUP, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 403)
 
 
 def test_insufficient_plan_error_is_quoted(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     body = '{"message": "This feature requires the Pro plan"}'
     simulators.inject_fault("status", slug="supabase", status=402, body=body)
-    outcome = supabase.apply(access, RESTORE_BACKUP, sending)
+    outcome = supabase.apply(access, RESTORE_BACKUP, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 402)
     assert "Pro plan" in outcome.message
 
@@ -450,42 +452,45 @@ def build_minimal_api(access: ConnectionConfig, *statuses: str, point: dict[str,
 
 
 def test_restore_works_with_only_required_response_fields(
-    supabase: Provider, access: ConnectionConfig, sending: AttemptContext, serve: Serve
+    supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, serve: Serve
 ) -> None:
     statuses = ("ACTIVE_HEALTHY", "ACTIVE_HEALTHY", "RESTORING", "RESTORING", "COMING_UP", "ACTIVE_HEALTHY")
     server = serve(build_minimal_api(access, *statuses, point={"name": "before-release", "status": "AVAILABLE"}))
     config, call = replace(access, base_url=server.url), build_pitr_call()
-    outcome = supabase.apply(config, call, sending)
+    outcome = supabase.apply(config, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert "RESTORING" in outcome.message, "it looked until the restore began"
     (restore_request,) = [request for request in server.requests if request.method == "POST"]
     target_time = int(datetime.fromisoformat(call.parameters["time"]).timestamp())
     assert restore_request.json() == {"recovery_time_target_unix": target_time}
-    proofs = [supabase.verify(config, call, sending).proof for _ in range(3)]
+    proofs = [supabase.verify(config, call, attempt_context).proof for _ in range(3)]
     assert proofs == [VerificationStatus.NOT_YET, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
 
 
 @pytest.mark.parametrize("body", [{}, [], None, {"status": 7}, {"backups": {}}], ids=str)
 def test_malformed_responses_are_handled_as_unreadable(
-    body: Any, supabase: Provider, access: ConnectionConfig, serve: Serve, sending: AttemptContext
+    body: Any, supabase: Provider, access: ConnectionConfig, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     path = f"/v1/projects/{access.settings['project_ref']}"
     paths = [path, f"{path}/database/backups", f"{path}/health", f"{path}/database/backups/restore-point"]
     config = replace(
         access, base_url=serve(respond_by_route({f"GET {endpoint}": respond_with(200, body) for endpoint in paths})).url
     )
-    assert supabase.observe(config, RESTORE_BACKUP, sending).seen is ObservedState.UNREADABLE
-    assert supabase.observe(config, CREATE_POINT, sending).seen is ObservedState.UNREADABLE or body in ([], None)
-    assert supabase.apply(config, RESTORE_BACKUP, sending).kind is OutcomeKind.RETRY_LATER
-    assert supabase.verify(config, RESTORE_BACKUP, sending).proof is VerificationStatus.NOT_YET
+    assert supabase.observe(config, RESTORE_BACKUP, attempt_context).seen is ObservedState.UNREADABLE
+    assert supabase.observe(config, CREATE_POINT, attempt_context).seen is ObservedState.UNREADABLE or body in (
+        [],
+        None,
+    )
+    assert supabase.apply(config, RESTORE_BACKUP, attempt_context).kind is OutcomeKind.RETRY_LATER
+    assert supabase.verify(config, RESTORE_BACKUP, attempt_context).proof is VerificationStatus.NOT_YET
     assert {finding.level for finding in supabase.check(config)} == {"error"}
 
 
 @pytest.mark.parametrize("ref", ["", "short", "../x", "ABCDEFGHIJKLMNOPQRST"])
 def test_invalid_project_ref_is_not_sent(
-    ref: str, supabase: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
+    ref: str, supabase: Provider, connect: Connect, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     config = connect("supabase", settings={"project_ref": ref})
-    outcome = supabase.apply(config, RESTORE_BACKUP, sending)
+    outcome = supabase.apply(config, RESTORE_BACKUP, attempt_context)
     assert outcome.kind in (OutcomeKind.REJECTED, OutcomeKind.RETRY_LATER)
     assert simulators.journal("supabase") == []

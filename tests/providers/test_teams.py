@@ -65,13 +65,13 @@ def test_any_message_yields_valid_card_without_injected_mentions(message: Messag
 
 
 def test_user_text_stays_literal_and_links_match_their_text(
-    connect: Connect, simulators: Simulators, sending: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     link = "https://portal.example/r/7"
     call = ActionCall(
         "post", {"text": MARKUP_TEXT, "title": "RB-7", "facts": ["Severity: P1", "Founder by 14:05 UTC"], "link": link}
     )
-    assert TEAMS.apply(connect("teams"), call, sending).kind is OutcomeKind.SUCCEEDED
+    assert TEAMS.apply(connect("teams"), call, attempt_context).kind is OutcomeKind.SUCCEEDED
     (message,) = list_messages(simulators)
     card = message["card"]
     validate_card(card)
@@ -108,10 +108,10 @@ def test_oversized_message_is_rejected_in_playbooks_and_truncated_in_notificatio
     ],
 )
 def test_invalid_webhook_url_is_explained(
-    webhook_url: str, expected_text: str, connect: Connect, simulators: Simulators, sending: AttemptContext
+    webhook_url: str, expected_text: str, connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     access = connect("teams", credentials={"webhook_url": webhook_url})
-    outcome = TEAMS.apply(access, ActionCall("post", {"text": "Hello"}), sending)
+    outcome = TEAMS.apply(access, ActionCall("post", {"text": "Hello"}), attempt_context)
     (finding,) = TEAMS.check(access)
     assert (outcome.kind, finding.level) == (OutcomeKind.REJECTED, "error")
     assert expected_text in f"{outcome.message} {finding.message}"
@@ -119,29 +119,31 @@ def test_invalid_webhook_url_is_explained(
 
 
 def test_disabled_workflow_or_bad_signature_gives_advice(
-    connect: Connect, simulators: Simulators, sending: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     access, call = connect("teams"), ActionCall("post", {"text": "Hello"})
     unsigned_access = connect(
         "teams", credentials={"webhook_url": access.credentials["webhook_url"].partition("&sig=")[0]}
     )
-    assert "lacks its signature" in TEAMS.apply(unsigned_access, call, sending).message
+    assert "lacks its signature" in TEAMS.apply(unsigned_access, call, attempt_context).message
     missigned_access = connect("teams", credentials={"webhook_url": access.credentials["webhook_url"] + "0"})
     assert "Copy the address again" in TEAMS.check(missigned_access)[0].message
     simulators.update_settings("teams", switched_on=False)
-    assert "Turn it on in Power Automate" in TEAMS.apply(access, call, sending).message
+    assert "Turn it on in Power Automate" in TEAMS.apply(access, call, attempt_context).message
     assert "Turn it on in Power Automate" in TEAMS.check(access)[0].message
 
 
 def test_app_can_reply_in_thread_and_update_messages(
-    connect: Connect, simulators: Simulators, sending: AttemptContext
+    connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     access = connect("teams", credentials=APP_CREDENTIALS)
-    post_id = TEAMS.apply(access, ActionCall("post", {"text": "Rolling back"}), sending).evidence["id"]
-    reply_id = TEAMS.apply(access, ActionCall("reply", {"thread": post_id, "text": "Half way"}), sending).evidence["id"]
+    post_id = TEAMS.apply(access, ActionCall("post", {"text": "Rolling back"}), attempt_context).evidence["id"]
+    reply_id = TEAMS.apply(
+        access, ActionCall("reply", {"thread": post_id, "text": "Half way"}), attempt_context
+    ).evidence["id"]
     for message_id, text in ((post_id, "Rolled back"), (reply_id, "All the way")):
         assert (
-            TEAMS.apply(access, ActionCall("update", {"message": message_id, "text": text}), sending).kind
+            TEAMS.apply(access, ActionCall("update", {"message": message_id, "text": text}), attempt_context).kind
             is OutcomeKind.SUCCEEDED
         )
     parent, child = list_messages(simulators)
@@ -149,7 +151,7 @@ def test_app_can_reply_in_thread_and_update_messages(
     assert child["thread"] == parent["id"]
 
 
-def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, sending: AttemptContext) -> None:
+def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, attempt_context: AttemptContext) -> None:
     access = connect("teams", settings={"channel": "incidents"})
     assert TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#incidents"})).notes == ()
     ((_, channel_warning),) = TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#releases"})).notes
@@ -157,7 +159,7 @@ def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, sendin
     update = ActionCall("update", {"message": "1", "text": "Hello"})
     ((_, refusal),) = TEAMS.settle(access, update).notes
     assert "not changed" in refusal
-    assert TEAMS.apply(access, update, sending).kind is OutcomeKind.REJECTED
+    assert TEAMS.apply(access, update, attempt_context).kind is OutcomeKind.REJECTED
 
 
 def test_channel_is_discovered_from_webhook_url_alone(connect: Connect) -> None:

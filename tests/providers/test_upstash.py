@@ -45,24 +45,24 @@ def list_keys(simulators: Simulators) -> list[str]:
 
 
 def test_delete_prefix_removes_only_matching_keys(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     before = list_keys(simulators)
     observation = upstash.observe(access, DELETE_SHARE_KEYS)
     assert observation.readings["keys"] == sum(key.startswith("share:") for key in before)
-    outcome = upstash.apply(access, DELETE_SHARE_KEYS, sending)
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.evidence["deleted"] == observation.readings["keys"]
     assert list_keys(simulators) == [key for key in before if not key.startswith("share:")]
     assert len(simulators.journal("upstash")) == 3, "1284 keys are three chunks of at most 500"
-    assert upstash.apply(access, DELETE_SHARE_KEYS, sending).kind is OutcomeKind.SUCCEEDED
+    assert upstash.apply(access, DELETE_SHARE_KEYS, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert len(simulators.journal("upstash")) == 3, "nothing to delete is nothing to send"
 
 
-def test_read_after_write_sends_sync_token(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_read_after_write_sends_sync_token(upstash: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(respond_with(200, {"result": "OK"}, {"Upstash-Sync-Token": "abc=7"}))
     config = ConnectionConfig(server.url, {}, {"rest_token": "token-1234567"})
-    assert upstash.apply(config, ActionCall("flush", {}), sending).kind is OutcomeKind.SUCCEEDED
+    assert upstash.apply(config, ActionCall("flush", {}), attempt_context).kind is OutcomeKind.SUCCEEDED
     upstash.observe(config, DELETE_SHARE_KEYS)
     assert server.requests[-1].headers["upstash-sync-token"] == "abc=7"
 
@@ -76,11 +76,11 @@ def test_changing_key_count_is_not_drift(upstash: Provider, access: ConnectionCo
 
 
 def test_refilled_cache_passes_verification(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    upstash.apply(access, DELETE_SHARE_KEYS, sending)
+    upstash.apply(access, DELETE_SHARE_KEYS, attempt_context)
     simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
-    verification = upstash.verify(access, DELETE_SHARE_KEYS, sending)
+    verification = upstash.verify(access, DELETE_SHARE_KEYS, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert "7 were written again" in verification.message
 
@@ -88,12 +88,12 @@ def test_refilled_cache_passes_verification(
 def test_stop_between_chunks_reports_progress_and_resumes(
     upstash: Provider,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
     permits = iter([True, False])
-    outcome = upstash.apply(access, DELETE_SHARE_KEYS, replace(sending, permit=lambda: next(permits)))
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert outcome.message.startswith("500 keys")
     assert len([key for key in list_keys(simulators) if key.startswith("share:")]) == 784
@@ -101,32 +101,32 @@ def test_stop_between_chunks_reports_progress_and_resumes(
 
 
 def test_flush_leaves_other_databases_untouched(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     before = simulators.state("upstash")["databases"]["partpulse"]
-    upstash.apply(access, ActionCall("flush", {}), sending)
+    upstash.apply(access, ActionCall("flush", {}), attempt_context)
     assert list_keys(simulators) == []
     assert simulators.state("upstash")["databases"]["partpulse"] == before
 
 
 @pytest.mark.parametrize("prefix", ["", " ", "*", "**", "?*", "share:*", " share:", "share: "])
 def test_blank_wildcard_or_padded_prefix_is_rejected(
-    prefix: str, upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    prefix: str, upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("delete_prefix", {"prefix": prefix})
     assert upstash.problems(call)
-    assert upstash.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert upstash.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert upstash.observe(access, call).seen is ObservedState.UNREADABLE
     assert simulators.journal("upstash") == []
 
 
 def test_glob_characters_in_prefix_are_escaped(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     for prefix in ("a[1]:", "a1:", "b*c:", "bxc:", "d\\e:"):
         simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix=prefix, count=2)
     for prefix in ("a[1]:", "b*c:", "d\\e:"):
-        outcome = upstash.apply(access, ActionCall("delete_prefix", {"prefix": prefix}), sending)
+        outcome = upstash.apply(access, ActionCall("delete_prefix", {"prefix": prefix}), attempt_context)
         assert outcome.evidence.get("deleted") == 2, prefix
     remaining = [key.split("again")[0] for key in list_keys(simulators)]
     assert {"a1:", "bxc:"} <= set(remaining)
@@ -134,11 +134,11 @@ def test_glob_characters_in_prefix_are_escaped(
 
 
 def test_read_only_token_is_detected(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("upstash", read_only=True)
     assert {finding.code for finding in upstash.check(access) if finding.level == "error"} == {"rights"}
-    outcome = upstash.apply(access, DELETE_SHARE_KEYS, sending)
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "No key was deleted" in outcome.message
 
@@ -175,35 +175,41 @@ class FakeRedis:
         return len(command) - 1
 
 
-def test_keys_are_filtered_when_server_ignores_match(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_keys_are_filtered_when_server_ignores_match(
+    upstash: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     redis = FakeRedis("share:1", "session:1", ignores_match=True)
-    upstash.apply(ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending)
+    upstash.apply(
+        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, attempt_context
+    )
     assert redis.changes == [["UNLINK", "share:1"]]
 
 
 def test_confirmed_but_ineffective_delete_is_ambiguous(
-    upstash: Provider, serve: Serve, sending: AttemptContext
+    upstash: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     redis = FakeRedis("share:1", "share:2", fakes_deletes=True)
     outcome = upstash.apply(
-        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending
+        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, attempt_context
     )
     assert outcome.kind is OutcomeKind.AMBIGUOUS
 
 
-def test_falls_back_to_del_without_unlink(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_falls_back_to_del_without_unlink(upstash: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     redis = FakeRedis("share:1", missing_command="UNLINK")
     outcome = upstash.apply(
-        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending
+        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, attempt_context
     )
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert redis.changes == [["DEL", "share:1"]]
 
 
-def test_commands_post_to_base_url_with_bearer_token(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+def test_commands_post_to_base_url_with_bearer_token(
+    upstash: Provider, serve: Serve, attempt_context: AttemptContext
+) -> None:
     server = serve(respond_with(200, {"result": "OK"}))
     upstash.apply(
-        ConnectionConfig(f"{server.url}/db", {}, {"rest_token": "token-123"}), ActionCall("flush", {}), sending
+        ConnectionConfig(f"{server.url}/db", {}, {"rest_token": "token-123"}), ActionCall("flush", {}), attempt_context
     )
     (request,) = server.requests
     assert (request.method, request.target) == ("POST", "/db")
@@ -250,10 +256,10 @@ def test_timed_out_count_is_only_a_lower_bound(
 
 
 def test_exhausted_plan_limit_needs_operator(
-    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("upstash", exhausted=True)
-    outcome = upstash.apply(access, ActionCall("flush", {}), sending)
+    outcome = upstash.apply(access, ActionCall("flush", {}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "The plan's limit is used up" in outcome.message
     assert simulators.effects("upstash") == []
@@ -276,20 +282,20 @@ def test_delete_prefix_is_irreversible(upstash: Provider) -> None:
 
 
 def test_backup_is_found_by_name_once_complete(
-    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     assert upstash.observe(managed_access, BACKUP).seen is ObservedState.OTHER
-    assert upstash.apply(managed_access, BACKUP, sending).kind is OutcomeKind.SUCCEEDED
+    assert upstash.apply(managed_access, BACKUP, attempt_context).kind is OutcomeKind.SUCCEEDED
     pending = upstash.observe(managed_access, BACKUP)
     assert (pending.seen, pending.in_progress) == (ObservedState.OTHER, True)
     simulators.advance(30)
-    assert upstash.verify(managed_access, BACKUP, sending).proof is VerificationStatus.SATISFIED
+    assert upstash.verify(managed_access, BACKUP, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_flush_requires_backup_from_same_run(
-    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    first_run, second_run = replace(sending, run="3fa9c1d2e4b6"), replace(sending, run="77b0aa51c9f0")
+    first_run, second_run = replace(attempt_context, run="3fa9c1d2e4b6"), replace(attempt_context, run="77b0aa51c9f0")
     assert upstash.apply(managed_access, BACKUP, first_run).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert upstash.observe(managed_access, BACKUP, first_run).seen is ObservedState.DESIRED
@@ -300,20 +306,20 @@ def test_flush_requires_backup_from_same_run(
 
 
 def test_flush_requires_completed_backup_when_backups_are_available(
-    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     flush = ActionCall("flush", {})
     preview = upstash.airlock(managed_access, flush)
     assert preview is not None
     assert "there is none yet" in preview.safety_copy
-    outcome = upstash.apply(managed_access, flush, sending)
+    outcome = upstash.apply(managed_access, flush, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "let “backup” make one first" in outcome.message
     assert simulators.journal("upstash") == []
-    upstash.apply(managed_access, BACKUP, sending)
-    assert upstash.apply(managed_access, flush, sending).kind is OutcomeKind.REJECTED, "it is not completed yet"
+    upstash.apply(managed_access, BACKUP, attempt_context)
+    assert upstash.apply(managed_access, flush, attempt_context).kind is OutcomeKind.REJECTED, "it is not completed yet"
     simulators.advance(30)
-    assert upstash.apply(managed_access, flush, sending).kind is OutcomeKind.SUCCEEDED
+    assert upstash.apply(managed_access, flush, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert list_keys(simulators) == []
 
 
@@ -324,10 +330,10 @@ def test_preview_reports_no_copy_without_management_account(upstash: Provider, a
 
 
 def test_maintenance_mode_is_retried_later(
-    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("upstash", maintenance=True)
-    outcome = upstash.apply(managed_access, BACKUP, sending)
+    outcome = upstash.apply(managed_access, BACKUP, attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "maintenance mode" in outcome.message
 
@@ -350,13 +356,13 @@ def test_developer_api_uses_separate_host(upstash: Provider, managed_access: Con
 
 
 def test_database_of_another_account_is_rejected(
-    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     other_token = simulators.describe()["upstash"]["organisations"]["partpulse"]["credentials"]["rest_token"]
     foreign_token_access = replace(
         managed_access, credentials={**managed_access.credentials, "rest_token": other_token}
     )
-    assert upstash.apply(foreign_token_access, BACKUP, sending).kind is OutcomeKind.REJECTED
+    assert upstash.apply(foreign_token_access, BACKUP, attempt_context).kind is OutcomeKind.REJECTED
     foreign_database_access = replace(managed_access, settings={"database_id": "db-partpulse"})
-    assert upstash.apply(foreign_database_access, BACKUP, sending).kind is OutcomeKind.REJECTED
+    assert upstash.apply(foreign_database_access, BACKUP, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.effects("upstash") == []

@@ -40,9 +40,9 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def test_rollback_sends_one_post_with_reason_and_team(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, log: list[str]
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, log: list[str]
 ) -> None:
-    long_reason_attempt = replace(sending, reason="Because of INC-1. " + "x" * 400)
+    long_reason_attempt = replace(attempt_context, reason="Because of INC-1. " + "x" * 400)
     assert vercel.apply(access, ROLLBACK, long_reason_attempt).kind is OutcomeKind.SUCCEEDED
     changes = [line for line in log if line.startswith("→")]
     assert changes == [
@@ -54,25 +54,27 @@ def test_rollback_sends_one_post_with_reason_and_team(
 
 
 def test_accepted_rollback_is_pending_until_aliases_move(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     baseline = vercel.observe(access, ROLLBACK)
-    vercel.apply(access, ROLLBACK, sending)
+    vercel.apply(access, ROLLBACK, attempt_context)
     observation = vercel.observe(access, ROLLBACK)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
     assert observation.identity != baseline.identity, "a job under way must never look like “not applied”"
-    assert vercel.verify(access, ROLLBACK, sending).proof is VerificationStatus.NOT_YET
+    assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
-    verification = vercel.verify(access, ROLLBACK, sending)
+    verification = vercel.verify(access, ROLLBACK, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert {mark for mark, _ in verification.readings} == {"done"}
     assert len(verification.readings) == len(simulators.describe()["vercel"]["objects"]["aliases"])
     assert vercel.observe(access, ROLLBACK).identity == {"live": TARGET}
 
 
-def test_job_for_another_deployment_is_drift(vercel: Vercel, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_job_for_another_deployment_is_drift(
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     baseline = vercel.observe(access, ROLLBACK)
-    vercel.apply(access, ActionCall("rollback", {"deployment": "dpl_5Bn1mXcD"}), sending)
+    vercel.apply(access, ActionCall("rollback", {"deployment": "dpl_5Bn1mXcD"}), attempt_context)
     observation = vercel.observe(access, ROLLBACK)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, False)
     assert observation.identity != baseline.identity
@@ -86,26 +88,26 @@ def test_manual_production_change_is_drift(vercel: Vercel, access: ConnectionCon
 
 @pytest.mark.parametrize("repeat", ["conflict", "skipped"])
 def test_rollback_to_live_deployment_is_resolved_by_observing(
-    repeat: str, vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    repeat: str, vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", repeat=repeat)
-    vercel.apply(access, ROLLBACK, sending)
+    vercel.apply(access, ROLLBACK, attempt_context)
     simulators.advance(30)
-    outcome = vercel.apply(access, ROLLBACK, sending)
+    outcome = vercel.apply(access, ROLLBACK, attempt_context)
     assert outcome.kind is (OutcomeKind.AMBIGUOUS if repeat == "conflict" else OutcomeKind.SUCCEEDED)
     simulators.advance(30)
     assert vercel.observe(access, ROLLBACK).seen is ObservedState.DESIRED
-    assert vercel.verify(access, ROLLBACK, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_failed_job_names_aliases_that_did_not_move(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     name = next(iter(simulators.describe()["vercel"]["objects"]["aliases"]))
     simulators.update_settings("vercel", failing_aliases=[name])
-    vercel.apply(access, ROLLBACK, sending)
+    vercel.apply(access, ROLLBACK, attempt_context)
     simulators.advance(30)
-    verification = vercel.verify(access, ROLLBACK, sending)
+    verification = vercel.verify(access, ROLLBACK, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert name in verification.message
     assert ("failed", f"{name} → {LIVE}") in verification.readings
@@ -113,61 +115,61 @@ def test_failed_job_names_aliases_that_did_not_move(
 
 
 def test_unfinished_job_stays_pending(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", job_ends=False)
-    vercel.apply(access, ROLLBACK, sending)
-    assert vercel.verify(access, ROLLBACK, sending).proof is VerificationStatus.NOT_YET
+    vercel.apply(access, ROLLBACK, attempt_context)
+    assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
 
 
 def test_hobby_plan_limit_is_reported_in_preflight_and_outcome(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", plan="hobby")
     assert "plan" in {finding.code for finding in vercel.check(access) if finding.level == "warning"}
-    outcome = vercel.apply(access, ActionCall("rollback", {"deployment": "dpl_2Fj6yKpS"}), sending)
+    outcome = vercel.apply(access, ActionCall("rollback", {"deployment": "dpl_2Fj6yKpS"}), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "plan" in outcome.message
     assert "Nothing was changed" in outcome.message
 
 
 def test_a_deleted_deployment_is_refused(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "remove", deployment=TARGET)
-    assert vercel.apply(access, ROLLBACK, sending).kind is OutcomeKind.REJECTED
+    assert vercel.apply(access, ROLLBACK, attempt_context).kind is OutcomeKind.REJECTED
 
 
 def test_read_only_token_is_rejected(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", rights="read")
-    outcome = vercel.apply(access, ROLLBACK, sending)
+    outcome = vercel.apply(access, ROLLBACK, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "rights" in outcome.message
 
 
 def test_rollback_pins_production_and_promotion_unpins_it(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     assert vercel.pinned(access) is None
     baseline = vercel.observe(access, ROLLBACK)
-    vercel.apply(access, ROLLBACK, sending)
+    vercel.apply(access, ROLLBACK, attempt_context)
     simulators.advance(30)
     pinned = vercel.pinned(access)
     assert pinned is not None
-    assert (pinned.reference, pinned.reason) == (TARGET, sending.reason)
+    assert (pinned.reference, pinned.reason) == (TARGET, attempt_context.reason)
     assert "pinned" in {finding.code for finding in vercel.check(access) if finding.level == "warning"}
     undo = vercel.inverse_of(ROLLBACK, baseline)
     assert undo == ActionCall("promote", {"deployment": LIVE})
-    assert vercel.apply(access, undo, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, undo, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert vercel.pinned(access) is None
     assert vercel.live(access).reference == LIVE
 
 
 def test_rollback_during_rolling_release_completes_when_release_ends(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "move", project="prj_portal", deployment=TARGET)
     simulators.update_settings("vercel", rolling_release={"deployment": LIVE, "percent": 50})
@@ -175,13 +177,13 @@ def test_rollback_during_rolling_release_completes_when_release_ends(
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"live": LIVE}), (
         "what it is at 100 %, so no drift when it is"
     )
-    assert vercel.verify(access, ROLLBACK, sending).proof is VerificationStatus.NOT_YET
+    assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
     assert vercel.inverse_of(ROLLBACK, observation) == ActionCall("promote", {"deployment": LIVE})
 
-    assert vercel.apply(access, ROLLBACK, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, ROLLBACK, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert vercel.observe(access, ROLLBACK).seen is ObservedState.DESIRED
-    assert vercel.verify(access, ROLLBACK, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.SATISFIED
     assert vercel.live(access).shares == {}
 
 
@@ -207,22 +209,25 @@ def test_desired_state_requires_no_active_rolling_release(
 
 
 def test_a_promotion_skips_the_stages_of_a_rolling_release(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", release_stages=[10, 50])
     promote = ActionCall("promote", {"deployment": "dpl_5Bn1mXcD"})
     ((level, text),) = vercel.settle(access, promote).notes
     assert (level, "stages (10 %, 50 %)" in text) == ("warning", True)
-    first_outcome, second_outcome = vercel.apply(access, promote, sending), vercel.apply(access, promote, sending)
+    first_outcome, second_outcome = (
+        vercel.apply(access, promote, attempt_context),
+        vercel.apply(access, promote, attempt_context),
+    )
     assert (first_outcome.kind, second_outcome.kind) == (OutcomeKind.RETRY_LATER, OutcomeKind.SUCCEEDED), (
         second_outcome.message
     )
     simulators.advance(30)
-    assert vercel.verify(access, promote, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, promote, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_rolling_release_steps_are_bound_to_planned_deployment(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     parameters = {"deployment": "dpl_5Bn1mXcD"}
     simulators.run_action("vercel", "roll_out", **parameters, percent=10, stages=[10, 50])
@@ -231,7 +236,10 @@ def test_rolling_release_steps_are_bound_to_planned_deployment(
     with pytest.raises(ProviderError, match="brings dpl_5Bn1mXcD, not dpl_other"):
         vercel.settle(access, ActionCall("finish_rolling_release", {"deployment": "dpl_other"}))
     simulators.update_settings("vercel", rolling_release=False)
-    assert vercel.apply(access, ActionCall("finish_rolling_release", parameters), sending).kind is OutcomeKind.REJECTED
+    assert (
+        vercel.apply(access, ActionCall("finish_rolling_release", parameters), attempt_context).kind
+        is OutcomeKind.REJECTED
+    )
     with pytest.raises(ProviderError, match="nothing to go on with"):
         vercel.settle(access, ActionCall("continue_rolling_release", {}))
 
@@ -297,7 +305,7 @@ JOB = {"type": "rollback", "toDeploymentId": TARGET, "requestedAt": 1}
     ],
 )
 def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
-    job: Any, in_progress: bool, vercel: Vercel, serve: Serve, sending: AttemptContext
+    job: Any, in_progress: bool, vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     aliases = [
         {"domain": name, "target": "PRODUCTION", "deployment": {"id": reference}}
@@ -308,7 +316,7 @@ def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
     observation = vercel.observe(config, ROLLBACK)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, in_progress)
     failed = bool(job) and job["jobStatus"] == "failed"
-    assert vercel.verify(config, ROLLBACK, sending).proof is (
+    assert vercel.verify(config, ROLLBACK, attempt_context).proof is (
         VerificationStatus.VIOLATED if failed else VerificationStatus.NOT_YET
     )
 
@@ -378,16 +386,16 @@ def test_live_deployment_is_found_from_sparse_responses(
     "body", [{}, [], None, "text", {"alias": "odd", "targets": [], "lastAliasRequest": 7}, {"alias": [None, 3]}]
 )
 def test_malformed_responses_are_handled_as_unreadable(
-    body: Any, vercel: Vercel, serve: Serve, sending: AttemptContext
+    body: Any, vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     config = replace(STUB_ACCESS, base_url=serve(respond_by_route({PROJECT_ROUTE: respond_with(200, body)})).url)
     assert vercel.observe(config, ROLLBACK).seen is ObservedState.UNREADABLE
-    assert vercel.verify(config, ROLLBACK, sending).proof is VerificationStatus.NOT_YET
+    assert vercel.verify(config, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
     assert vercel.check(config)
 
 
 def test_rollback_works_with_only_required_response_fields(
-    vercel: Vercel, serve: Serve, sending: AttemptContext
+    vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     def project(live: str) -> Any:
         return respond_with(200, {"id": "prj_1", "targets": {"production": {"id": live}}})
@@ -402,17 +410,17 @@ def test_rollback_works_with_only_required_response_fields(
     )
     config = replace(STUB_ACCESS, base_url=server.url)
     assert vercel.observe(config, ROLLBACK).identity == {"live": LIVE}
-    assert vercel.apply(config, ROLLBACK, sending).kind is OutcomeKind.SUCCEEDED
-    assert vercel.verify(config, ROLLBACK, sending).proof is VerificationStatus.NOT_YET
-    assert vercel.verify(config, ROLLBACK, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.apply(config, ROLLBACK, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert vercel.verify(config, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
+    assert vercel.verify(config, ROLLBACK, attempt_context).proof is VerificationStatus.SATISFIED
     assert [request.method for request in server.requests].count("POST") == 1
 
 
 @pytest.mark.parametrize("deployment", ["../x", "dpl/1", "dpl_1?a", "", "..", "dpl 1", "x" * 65, "dpl_1#", "döner"])
 def test_deployment_id_that_could_escape_path_is_rejected(
-    deployment: str, vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    deployment: str, vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = vercel.apply(access, ActionCall("rollback", {"deployment": deployment}), sending)
+    outcome = vercel.apply(access, ActionCall("rollback", {"deployment": deployment}), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "Nothing was sent" in outcome.message
     assert simulators.journal("vercel") == []

@@ -41,9 +41,9 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 @pytest.fixture
-def sending(sending: AttemptContext) -> AttemptContext:
+def attempt_context(attempt_context: AttemptContext) -> AttemptContext:
     """An attempt context with a run id."""
-    return replace(sending, run="run-1")
+    return replace(attempt_context, run="run-1")
 
 
 @pytest.fixture
@@ -91,53 +91,58 @@ def test_variable_changed_by_live_release_is_restored_from_previous(vercel: Verc
     ("name", "reason"), [("MAIL_API_KEY", "never tells its value"), ("PUBLIC_API_URL", "have the same PUBLIC_API_URL")]
 )
 def test_unrestorable_variable_is_reported_at_plan_time(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, name: str, reason: str
+    vercel: Vercel,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+    name: str,
+    reason: str,
 ) -> None:
     call = ActionCall("put_variable_back", {"variable": name})
     with pytest.raises(ProviderError, match=reason):
         vercel.settle(access, call)
-    assert vercel.apply(access, call, sending).needs_operator
+    assert vercel.apply(access, call, attempt_context).needs_operator
     assert simulators.journal("vercel") == []
 
 
 def test_build_from_run_can_be_promoted_after_rollback(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), sending)
+    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
     simulators.advance(30)
     assert (
         "takes no new build automatically"
         in vercel.settle(access, ActionCall("redeploy", {"deployment": LIVE})).notes[0][1]
     )
-    vercel.apply(access, REDEPLOY, sending)
+    vercel.apply(access, REDEPLOY, attempt_context)
     simulators.advance(30)
-    assert vercel.verify(access, REDEPLOY, sending).proof is VerificationStatus.SATISFIED
-    assert vercel.observe(access, PROMOTE_BUILD, sending).seen is ObservedState.OTHER
-    assert vercel.apply(access, PROMOTE_BUILD, replace(sending, run="another run")).message.startswith(
+    assert vercel.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.SATISFIED
+    assert vercel.observe(access, PROMOTE_BUILD, attempt_context).seen is ObservedState.OTHER
+    assert vercel.apply(access, PROMOTE_BUILD, replace(attempt_context, run="another run")).message.startswith(
         "Vercel lists no"
     )
-    vercel.apply(access, PROMOTE_BUILD, sending)
+    vercel.apply(access, PROMOTE_BUILD, attempt_context)
     simulators.advance(30)
-    assert vercel.verify(access, PROMOTE_BUILD, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, PROMOTE_BUILD, attempt_context).proof is VerificationStatus.SATISFIED
     assert vercel.live(access).reference not in (LIVE, PREVIOUS)
 
 
 def test_branch_build_is_not_promoted_automatically(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     build_call = ActionCall("build", {"branch": "hotfix/1"})
     commit = {"repository": "motion-mavericks/portal", "branch": "hotfix/1", "message": "Fix share links"}
     simulators.run_action("github", "branch", **commit)
-    vercel.apply(access, build_call, sending)
+    vercel.apply(access, build_call, attempt_context)
     simulators.advance(30)
-    verification = vercel.verify(access, build_call, sending)
+    verification = vercel.verify(access, build_call, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert "Fix share links" in verification.message
     assert vercel.live(access).reference == LIVE
 
 
 def test_replaced_check_passes_once_merged_commit_is_live(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     check = ActionCall("replaced", {"deployment": LIVE})
     assert vercel.examine(access, check).holds is False
@@ -147,25 +152,29 @@ def test_replaced_check_passes_once_merged_commit_is_live(
     assert vercel.examine(access, check).holds is False
     simulators.advance(30)
     assert vercel.examine(access, check).holds is True
-    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), sending)
+    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
     simulators.advance(30)
     assert vercel.examine(access, check).holds is False
 
 
 def test_hold_releases_disables_auto_assignment_after_promotion(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, account: accounts.Vercel
+    vercel: Vercel,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+    account: accounts.Vercel,
 ) -> None:
     simulators.run_action("vercel", "configure", project="prj_portal", autoAssignCustomDomains=False)
     promote = ActionCall("promote", {"deployment": PREVIOUS})
     assert "hold_releases" in vercel.settle(access, promote).notes[0][1]
-    vercel.apply(access, promote, sending)
+    vercel.apply(access, promote, attempt_context)
     simulators.advance(30)
-    vercel.apply(access, ActionCall("hold_releases", {}), sending)
+    vercel.apply(access, ActionCall("hold_releases", {}), attempt_context)
     assert account("GET", "/v9/projects/prj_portal").json()["autoAssignCustomDomains"] is False
 
 
 def test_skew_protection_is_reported_and_can_be_cut_off(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     rollback, cut_off = (
         ActionCall("rollback", {"deployment": PREVIOUS}),
@@ -175,5 +184,5 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
     assert vercel.observe(access, cut_off).seen is ObservedState.DESIRED
     simulators.run_action("vercel", "configure", project="prj_portal", skewProtectionMaxAge=43200)
     assert f"go on using {LIVE} for up to 12 hours" in vercel.settle(access, rollback).notes[0][1]
-    vercel.apply(access, cut_off, sending)
-    assert vercel.verify(access, cut_off, sending).proof is VerificationStatus.SATISFIED
+    vercel.apply(access, cut_off, attempt_context)
+    assert vercel.verify(access, cut_off, attempt_context).proof is VerificationStatus.SATISFIED

@@ -45,10 +45,10 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def test_maintenance_redirects_all_paths_until_disabled(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     baseline = vercel.observe(access, MAINTENANCE_ON)
-    assert vercel.apply(access, MAINTENANCE_ON, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, MAINTENANCE_ON, attempt_context).kind is OutcomeKind.SUCCEEDED
     for path in ("/", "/api/health", "/share/demo"):
         response = visit_site(simulators, path)
         assert (response.status, response.headers["location"].endswith("/motion-mavericks/maintenance.html")) == (
@@ -56,10 +56,10 @@ def test_maintenance_redirects_all_paths_until_disabled(
             True,
         )
     assert visit_site(simulators, "/maintenance.html").status == 200, "the page itself is no loop"
-    assert vercel.verify(access, MAINTENANCE_ON, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, MAINTENANCE_ON, attempt_context).proof is VerificationStatus.SATISFIED
     inverse = vercel.inverse_of(MAINTENANCE_ON, baseline)
     assert inverse == MAINTENANCE_OFF
-    assert vercel.apply(access, inverse, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, inverse, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert visit_site(simulators, "/share/errors").status == 200
 
 
@@ -78,17 +78,19 @@ def test_maintenance_page_assets_and_allowed_paths_are_exempt() -> None:
     assert all(pattern.match(path) for path in ("/", "/shop", "/maintenance/more", "/health/deep", "/api/other"))
 
 
-def test_inverse_restores_exempt_paths(vercel: Vercel, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_inverse_restores_exempt_paths(
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
     with_exemptions = ActionCall("maintenance_on", {"page": "/away", "let_through": ["/health", "/api/hooks/*"]})
-    vercel.apply(access, with_exemptions, sending)
+    vercel.apply(access, with_exemptions, attempt_context)
     assert vercel.inverse_of(MAINTENANCE_OFF, vercel.observe(access, MAINTENANCE_OFF)) == with_exemptions
     without_exemptions = ActionCall("maintenance_on", {"page": "/away"})
     assert vercel.observe(access, without_exemptions).seen is ObservedState.OTHER
     assert vercel.problems(ActionCall("maintenance_on", {"let_through": ["health"]}))
 
 
-def test_on_and_off_are_inverses(vercel: Vercel, access: ConnectionConfig, sending: AttemptContext) -> None:
-    vercel.apply(access, MAINTENANCE_ON_EXTERNAL, sending)
+def test_on_and_off_are_inverses(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:
+    vercel.apply(access, MAINTENANCE_ON_EXTERNAL, attempt_context)
     observation = vercel.observe(access, MAINTENANCE_OFF)
     assert vercel.inverse_of(MAINTENANCE_OFF, observation) == MAINTENANCE_ON_EXTERNAL
     assert vercel.inverse_of(MAINTENANCE_ON, observation) == MAINTENANCE_ON_EXTERNAL
@@ -96,58 +98,58 @@ def test_on_and_off_are_inverses(vercel: Vercel, access: ConnectionConfig, sendi
 
 
 def test_changing_page_updates_existing_rule(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    vercel.apply(access, MAINTENANCE_ON, sending)
+    vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert vercel.observe(access, MAINTENANCE_ON_EXTERNAL).seen is ObservedState.OTHER
-    assert vercel.apply(access, MAINTENANCE_ON_EXTERNAL, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, MAINTENANCE_ON_EXTERNAL, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert visit_site(simulators, "/").headers["location"] == "https://status.example.com/now"
-    vercel.apply(access, MAINTENANCE_OFF, sending)
+    vercel.apply(access, MAINTENANCE_OFF, attempt_context)
     assert visit_site(simulators, "/").status == 200
 
 
 def test_other_rules_stay_as_they_are(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule=RULE)
-    vercel.apply(access, MAINTENANCE_ON, sending)
-    assert vercel.apply(access, MAINTENANCE_OFF, sending).kind is OutcomeKind.SUCCEEDED
+    vercel.apply(access, MAINTENANCE_ON, attempt_context)
+    assert vercel.apply(access, MAINTENANCE_OFF, attempt_context).kind is OutcomeKind.SUCCEEDED
     rules = accounts.Vercel(simulators)("GET", "/v1/projects/prj_portal/routes").json()["routes"]
     assert [(rule["name"], rule["route"]) for rule in rules] == [("Old shop", RULE["route"])]
 
 
 def test_unrelated_draft_is_never_published(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule=RULE, draft=True)
     assert "not published" in vercel.observe(access, MAINTENANCE_ON).summary
-    outcome = vercel.apply(access, MAINTENANCE_ON, sending)
+    outcome = vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "Nothing was changed" in outcome.message
     assert simulators.journal("vercel") == []
 
 
 def test_retry_publishes_draft_left_by_failed_attempt(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault("status", slug="vercel", path="routes/versions", status=422)
-    outcome = vercel.apply(access, MAINTENANCE_ON, sending)
+    outcome = vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "prepared as a draft" in outcome.message
     assert "Nothing was changed" not in outcome.message
     assert visit_site(simulators, "/maintenance.html").status == 200
     assert vercel.observe(access, MAINTENANCE_ON).seen is ObservedState.OTHER
-    assert vercel.apply(access, MAINTENANCE_ON, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, MAINTENANCE_ON, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert visit_site(simulators, "/").status == 307
     staged = [entry for entry in simulators.journal("vercel") if entry["path"].endswith("/routes")]
     assert len(staged) == 1, "the draft was found and not made again"
 
 
 def test_permit_revoked_before_publish_leaves_site_unchanged(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     permits = iter([True, False])
-    outcome = vercel.apply(access, MAINTENANCE_ON, replace(sending, permit=lambda: next(permits)))
+    outcome = vercel.apply(access, MAINTENANCE_ON, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert visit_site(simulators, "/share/errors").status == 200
 
@@ -156,11 +158,11 @@ def test_permit_revoked_before_publish_leaves_site_unchanged(
     "page", ["maintenance.html", "//evil.example", "javascript:x", "http://a.example", "/a b", "/(x)"]
 )
 def test_invalid_page_is_rejected_before_sending(
-    page: str, vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    page: str, vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("maintenance_on", {"page": page})
     assert vercel.problems(call)
-    assert vercel.apply(access, call, sending).kind is OutcomeKind.REJECTED
+    assert vercel.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("vercel") == []
 
 
@@ -179,14 +181,14 @@ def test_manually_disabled_rule_counts_as_off(vercel: Vercel, serve: Serve) -> N
 
 
 def test_pause_blocks_traffic_and_is_reversible(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     baseline = vercel.observe(access, PAUSE)
-    assert vercel.apply(access, PAUSE, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, PAUSE, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert visit_site(simulators, "/").status == 503
     assert vercel.inverse_of(PAUSE, baseline) == UNPAUSE
     assert vercel.inverse_of(UNPAUSE, vercel.observe(access, UNPAUSE)) == PAUSE
     assert vercel.inverse_of(PAUSE, vercel.observe(access, PAUSE)) is None
-    vercel.apply(access, UNPAUSE, sending)
+    vercel.apply(access, UNPAUSE, attempt_context)
     assert visit_site(simulators, "/").status == 200
     assert "pin" in " ".join(vercel.what_stays(UNPAUSE))

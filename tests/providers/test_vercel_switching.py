@@ -41,22 +41,22 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def test_inverse_restores_switched_alias(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     baseline = vercel.observe(access, SWITCH)
-    outcome = vercel.apply(access, SWITCH, sending)
+    outcome = vercel.apply(access, SWITCH, attempt_context)
     assert (outcome.kind, outcome.evidence["was"]) == (OutcomeKind.SUCCEEDED, LIVE)
-    assert vercel.verify(access, SWITCH, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, SWITCH, attempt_context).proof is VerificationStatus.SATISFIED
     inverse = vercel.inverse_of(SWITCH, baseline)
     assert inverse == ActionCall("switch_alias", {"alias": ALIAS, "deployment": LIVE})
-    assert vercel.apply(access, inverse, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, inverse, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert vercel.live(access).reference == LIVE
 
 
 def test_switching_alias_leaves_others_and_does_not_pin(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    vercel.apply(access, SWITCH, sending)
+    vercel.apply(access, SWITCH, attempt_context)
     aliases = vercel.live(access).addresses
     assert {name for name, deployment in aliases.items() if deployment == PREVIOUS} == {ALIAS}
     assert vercel.pinned(access) is None
@@ -65,20 +65,20 @@ def test_switching_alias_leaves_others_and_does_not_pin(
     assert any("takes the address over" in line for line in vercel.what_stays(SWITCH))
 
 
-def test_new_alias_has_no_inverse(vercel: Vercel, access: ConnectionConfig, sending: AttemptContext) -> None:
+def test_new_alias_has_no_inverse(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:
     call = ActionCall("switch_alias", {"alias": "blue.motion-mavericks.example", "deployment": PREVIOUS})
     baseline = vercel.observe(access, call)
     assert (baseline.seen, dict(baseline.identity)) == (ObservedState.OTHER, {"serves": "none"})
     assert vercel.inverse_of(call, baseline) is None
-    assert vercel.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert vercel.observe(access, call).seen is ObservedState.DESIRED
 
 
 def test_already_assigned_alias_is_resolved_by_observing(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("switch_alias", {"alias": ALIAS, "deployment": LIVE})
-    assert vercel.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
+    assert vercel.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert vercel.observe(access, call).seen is ObservedState.DESIRED
 
 
@@ -93,11 +93,11 @@ def test_already_assigned_alias_is_resolved_by_observing(
     ],
 )
 def test_alias_errors_include_advice(
-    code: str, status: int, advice: str, vercel: Vercel, serve: Serve, sending: AttemptContext
+    code: str, status: int, advice: str, vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     body = {"error": {"code": code, "message": "No."}}
     server = serve(respond_by_route({f"POST /v2/deployments/{PREVIOUS}/aliases": respond_with(status, body)}))
-    outcome = vercel.apply(replace(STUB_ACCESS, base_url=server.url), SWITCH, sending)
+    outcome = vercel.apply(replace(STUB_ACCESS, base_url=server.url), SWITCH, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert advice in outcome.message
     assert "Nothing was changed" in outcome.message
@@ -113,51 +113,53 @@ def test_redirect_alias_is_not_treated_as_deployment(vercel: Vercel, serve: Serv
 
 @pytest.mark.parametrize("alias", ["../x", "a b.example", "a.example/x", "a.example?b", ".."])
 def test_invalid_hostname_is_not_sent(
-    alias: str, vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    alias: str, vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = vercel.apply(access, ActionCall("switch_alias", {"alias": alias, "deployment": PREVIOUS}), sending)
+    outcome = vercel.apply(
+        access, ActionCall("switch_alias", {"alias": alias, "deployment": PREVIOUS}), attempt_context
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert simulators.journal("vercel") == []
 
 
 def test_redeploy_completes_only_when_live(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = vercel.apply(access, REDEPLOY, sending)
+    outcome = vercel.apply(access, REDEPLOY, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     deployment_id = outcome.evidence["deployment"]
-    assert vercel.observe(access, REDEPLOY, sending).seen is ObservedState.DESIRED
-    assert vercel.verify(access, REDEPLOY, sending).proof is VerificationStatus.NOT_YET
+    assert vercel.observe(access, REDEPLOY, attempt_context).seen is ObservedState.DESIRED
+    assert vercel.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
-    assert vercel.verify(access, REDEPLOY, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.SATISFIED
     assert vercel.live(access).reference == deployment_id
 
 
 def test_another_steps_build_is_not_taken_for_ours(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    vercel.apply(access, REDEPLOY, replace(sending, marker="rp-marker-2"))
-    assert vercel.observe(access, REDEPLOY, sending).seen is ObservedState.OTHER
+    vercel.apply(access, REDEPLOY, replace(attempt_context, marker="rp-marker-2"))
+    assert vercel.observe(access, REDEPLOY, attempt_context).seen is ObservedState.OTHER
 
 
 def test_redeploy_while_pinned_fails_and_advises_promotion(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), sending)
+    vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
     simulators.advance(30)
-    vercel.apply(access, REDEPLOY, sending)
+    vercel.apply(access, REDEPLOY, attempt_context)
     simulators.advance(30)
-    verification = vercel.verify(access, REDEPLOY, sending)
+    verification = vercel.verify(access, REDEPLOY, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert "Promote it" in verification.message
 
 
 def test_failed_build_is_reported_and_production_unchanged(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    deployment_id = vercel.apply(access, REDEPLOY, sending).evidence["deployment"]
+    deployment_id = vercel.apply(access, REDEPLOY, attempt_context).evidence["deployment"]
     simulators.run_action("vercel", "fail_build", deployment=deployment_id)
-    verification = vercel.verify(access, REDEPLOY, sending)
+    verification = vercel.verify(access, REDEPLOY, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
     assert "production was not changed" in verification.message
     assert vercel.live(access).reference == LIVE
@@ -171,12 +173,12 @@ def test_failed_build_is_reported_and_production_unchanged(
     ],
 )
 def test_alias_assignment_failure_is_reported(
-    failure_fields: dict[str, Any], vercel: Vercel, serve: Serve, sending: AttemptContext
+    failure_fields: dict[str, Any], vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     deployment = {
         "uid": "dpl_new",
         "readyState": "READY",
-        "meta": {"rollbackPortalStep": sending.marker},
+        "meta": {"rollbackPortalStep": attempt_context.marker},
         **failure_fields,
     }
     source = {"id": LIVE, "name": "portal", "project": {"id": "prj_1", "name": "portal"}}
@@ -185,27 +187,31 @@ def test_alias_assignment_failure_is_reported(
         "GET /v6/deployments": respond_with(200, {"deployments": [deployment]}),
         "GET /v9/projects/prj_1": respond_with(200, {"id": "prj_1", "targets": {"production": {"id": LIVE}}}),
     }
-    verification = vercel.verify(replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), REDEPLOY, sending)
+    verification = vercel.verify(
+        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), REDEPLOY, attempt_context
+    )
     assert verification.proof is VerificationStatus.VIOLATED
     assert "were not assigned" in verification.message
 
 
-def test_a_deployment_of_another_project_is_not_built(vercel: Vercel, serve: Serve, sending: AttemptContext) -> None:
+def test_a_deployment_of_another_project_is_not_built(
+    vercel: Vercel, serve: Serve, attempt_context: AttemptContext
+) -> None:
     body: dict[str, Any] = {"id": LIVE, "name": "other", "project": {"id": "prj_2", "name": "other"}}
     server = serve(respond_by_route({f"GET /v13/deployments/{LIVE}": respond_with(200, body)}))
-    outcome = vercel.apply(replace(STUB_ACCESS, base_url=server.url), REDEPLOY, sending)
+    outcome = vercel.apply(replace(STUB_ACCESS, base_url=server.url), REDEPLOY, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "another project" in outcome.message
     assert [request.method for request in server.requests] == ["GET"]
 
 
 def test_plan_limit_error_is_quoted(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault(
         "status", slug="vercel", status=402, body='{"error": {"message": "Limit of builds reached"}}'
     )
-    outcome = vercel.apply(access, REDEPLOY, sending)
+    outcome = vercel.apply(access, REDEPLOY, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 402)
     assert "plan does not allow" in outcome.message
     assert "Limit of builds reached" in outcome.message
@@ -226,14 +232,14 @@ def test_unsuccessful_promotion_keeps_pin(status: str, vercel: Vercel, serve: Se
 
 
 def test_promoting_what_is_live_and_pinned_ends_the_pin(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    vercel.apply(access, ActionCall("rollback", {"deployment": OLDER}), sending)
+    vercel.apply(access, ActionCall("rollback", {"deployment": OLDER}), attempt_context)
     simulators.advance(30)
     unpin = ActionCall("promote", {"deployment": OLDER})
     observation = vercel.observe(access, unpin)
     assert (observation.seen, dict(observation.identity)) == (ObservedState.OTHER, {"live": OLDER, "pinned": OLDER})
-    assert vercel.apply(access, unpin, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, unpin, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
     assert vercel.observe(access, unpin).seen is ObservedState.DESIRED
     assert vercel.pinned(access) is None

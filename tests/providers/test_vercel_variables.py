@@ -73,13 +73,17 @@ def test_a_snapshot_has_names_times_and_fingerprints_and_no_value(vercel: Vercel
 
 
 def test_deleted_variable_is_recreated_under_sensitive_policy(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel, simulators: Simulators
+    vercel: Vercel,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    account: accounts.Vercel,
+    simulators: Simulators,
 ) -> None:
     account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, NAME)['id']}")
     simulators.update_settings("vercel", sensitive_policy="on")
-    assert vercel.observe(access, RESTORE_VARIABLE, sending).seen is ObservedState.OTHER
-    assert vercel.apply(access, RESTORE_VARIABLE, sending).kind is OutcomeKind.SUCCEEDED
-    assert vercel.verify(access, RESTORE_VARIABLE, sending).proof is VerificationStatus.SATISFIED
+    assert vercel.observe(access, RESTORE_VARIABLE, attempt_context).seen is ObservedState.OTHER
+    assert vercel.apply(access, RESTORE_VARIABLE, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert vercel.verify(access, RESTORE_VARIABLE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
 def test_visibility_field_takes_precedence_over_type() -> None:
@@ -165,7 +169,7 @@ def test_values_are_fetched_individually_when_pull_is_forbidden(vercel: Vercel, 
 def test_restore_never_discloses_value(
     vercel: Vercel,
     access: ConnectionConfig,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     account: accounts.Vercel,
     simulators: Simulators,
     log: list[str],
@@ -174,8 +178,8 @@ def test_restore_never_discloses_value(
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     set_variable(account, NAME, "wrong-value-after-it")
     call = ActionCall("put_variable_back", {"variable": NAME, "deployment": pushed["deployment"]})
-    outputs: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, sending)]
-    outputs += [vercel.verify(access, call, sending), vercel.observe(access, call)]
+    outputs: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, attempt_context)]
+    outputs += [vercel.verify(access, call, attempt_context), vercel.observe(access, call)]
     outputs.append(vercel.examine(access, ActionCall("variables_unchanged", {"deployment": PREVIOUS})))
     assert outputs[2].proof is VerificationStatus.SATISFIED
     assert get_variable(account, NAME)["value"] == SECRET
@@ -185,24 +189,24 @@ def test_restore_never_discloses_value(
 
 
 def test_restored_variable_is_live_only_after_redeploy(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     live_check = ActionCall("variables_unchanged", {"deployment": PREVIOUS, "compared_with": "live"})
     assert vercel.examine(access, UNCHANGED_CHECK).holds is False
-    vercel.apply(access, RESTORE_VARIABLE, sending)
+    vercel.apply(access, RESTORE_VARIABLE, attempt_context)
     assert vercel.examine(access, UNCHANGED_CHECK).holds is True
     assert vercel.examine(access, live_check).holds is False
-    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), sending)
+    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), attempt_context)
     simulators.advance(30)
     assert vercel.examine(access, live_check).holds is True
 
 
 def test_redeploy_with_stale_variables_is_detected(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", redeploy_env="original")
-    vercel.apply(access, RESTORE_VARIABLE, sending)
-    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), sending)
+    vercel.apply(access, RESTORE_VARIABLE, attempt_context)
+    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), attempt_context)
     simulators.advance(30)
     result = vercel.examine(
         access, ActionCall("variables_unchanged", {"deployment": PREVIOUS, "compared_with": "live"})
@@ -212,7 +216,7 @@ def test_redeploy_with_stale_variables_is_detected(
 
 
 def test_inverse_uses_live_build_only_if_it_had_the_value(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, account: accounts.Vercel
 ) -> None:
     observation = vercel.observe(access, RESTORE_VARIABLE)
     assert vercel.inverse_of(RESTORE_VARIABLE, observation) == ActionCall(
@@ -232,11 +236,11 @@ def test_out_of_band_change_is_drift(
 
 
 def test_sensitive_variable_needs_operator(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
     assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
-    outcome = vercel.apply(access, call, sending)
+    outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "never tells its value" in outcome.message
     assert "Nothing was sent" in outcome.message
@@ -244,33 +248,37 @@ def test_sensitive_variable_needs_operator(
 
 
 def test_build_without_readable_variables_needs_operator(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", tells_deployment_env=False)
-    outcome = vercel.apply(access, RESTORE_VARIABLE, sending)
+    outcome = vercel.apply(access, RESTORE_VARIABLE, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("vercel") == []
 
 
 def test_deleted_variable_is_recreated_for_production(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, account: accounts.Vercel
 ) -> None:
     account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, NAME)['id']}")
     observation = vercel.observe(access, RESTORE_VARIABLE)
     assert (observation.seen, observation.identity["variable"]) == (ObservedState.OTHER, "absent")
-    assert vercel.apply(access, RESTORE_VARIABLE, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.apply(access, RESTORE_VARIABLE, attempt_context).kind is OutcomeKind.SUCCEEDED
     variable = get_variable(account, NAME)
     assert (variable["value"], variable["target"], variable["type"]) == ("1", ["production"], "encrypted")
 
 
 def test_deleted_sensitive_variable_needs_operator(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel, simulators: Simulators
+    vercel: Vercel,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    account: accounts.Vercel,
+    simulators: Simulators,
 ) -> None:
     account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, SENSITIVE)['id']}")
     before = simulators.journal("vercel")
     call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
     assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
-    outcome = vercel.apply(access, call, sending)
+    outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "it was sensitive then, or empty" in outcome.message
     assert simulators.journal("vercel") == before
@@ -280,10 +288,10 @@ def test_deleted_sensitive_variable_needs_operator(
 
 
 def test_variable_missing_from_build_is_rejected(
-    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     outcome = vercel.apply(
-        access, ActionCall("put_variable_back", {"variable": "NOPE", "deployment": PREVIOUS}), sending
+        access, ActionCall("put_variable_back", {"variable": "NOPE", "deployment": PREVIOUS}), attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "built without" in outcome.message
@@ -300,7 +308,7 @@ def test_environments_that_share_the_value_are_named(
     assert "shared with preview" in observation.summary
 
 
-def test_201_with_failed_entries_is_rejected(vercel: Vercel, serve: Serve, sending: AttemptContext) -> None:
+def test_201_with_failed_entries_is_rejected(vercel: Vercel, serve: Serve, attempt_context: AttemptContext) -> None:
     failure_body = {"created": [], "failed": [{"error": {"code": "ENV_CONFLICT", "message": f"{SECRET} exists"}}]}
     routes = {
         "GET /v10/projects/prj_1/env": respond_with(200, {"envs": []}),
@@ -309,14 +317,16 @@ def test_201_with_failed_entries_is_rejected(vercel: Vercel, serve: Serve, sendi
         "POST /v10/projects/prj_1/env": respond_with(201, failure_body),
     }
     outcome = vercel.apply(
-        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, sending
+        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
     assert SECRET not in outcome.message
 
 
 @pytest.mark.parametrize("status", [400, 402, 409, 429, 500])
-def test_value_echoed_in_error_is_redacted(status: int, vercel: Vercel, serve: Serve, sending: AttemptContext) -> None:
+def test_value_echoed_in_error_is_redacted(
+    status: int, vercel: Vercel, serve: Serve, attempt_context: AttemptContext
+) -> None:
     routes = {
         "GET /v10/projects/prj_1/env": respond_with(200, {"envs": []}),
         f"GET /v3/env/pull/{PREVIOUS}": respond_with(200, {"env": {NAME: SECRET}}),
@@ -324,7 +334,7 @@ def test_value_echoed_in_error_is_redacted(status: int, vercel: Vercel, serve: S
         "POST /v10/projects/prj_1/env": respond_with(status, {"error": {"message": f"bad value {SECRET}"}}),
     }
     outcome = vercel.apply(
-        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, sending
+        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, attempt_context
     )
     assert SECRET not in repr(outcome)
     assert str(status) in outcome.message or status == 402

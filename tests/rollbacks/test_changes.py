@@ -45,10 +45,10 @@ def logged_loss(run: Rollback) -> str:
 
 def loss_metric(stage: Scenario) -> tuple[int, int]:
     day = stage.incident.declared_at.date()
-    chosen = Selection(stage.organisation, FULL_VISIBILITY, day, day, incident=stage.incident.pk)
-    counted = aggregation.aggregate_metrics(chosen)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
-    assert sum(case.good for case in aggregation.select_cases(chosen, LOSS_RATE)) == counted.matching
-    return counted.matching, counted.cases
+    selection = Selection(stage.organisation, FULL_VISIBILITY, day, day, incident=stage.incident.pk)
+    loss_rate = aggregation.aggregate_metrics(selection)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
+    assert sum(case.good for case in aggregation.select_cases(selection, LOSS_RATE)) == loss_rate.matching
+    return loss_rate.matching, loss_rate.cases
 
 
 @pytest.fixture

@@ -83,16 +83,16 @@ def get_step_approval_request(rollback: Rollback, position: int = 2) -> Question
     return approval_request
 
 
-def vote(question: Question, by: Person, decision: str = "approve", note: str = "") -> None:
+def vote(approval_request: Question, by: Person, decision: str = "approve", note: str = "") -> None:
     """Cast a vote with the content hash, accepted losses and confirmation filled in."""
     questions.vote(
-        question,
+        approval_request,
         by=by,
         decision=decision,
-        content_hash=question.content_hash,
+        content_hash=approval_request.content_hash,
         note=note,
-        accepts=question.losses,
-        confirm=question.confirm,
+        accepts=approval_request.losses,
+        confirm=approval_request.confirm,
     )
 
 

@@ -386,7 +386,7 @@ class IntentCountingProxy(BaseHTTPRequestHandler):
 
     behind: str
     database: str
-    seen: list[tuple[str, int]]
+    intent_counts: list[tuple[str, int]]
 
     def forward(self) -> None:
         if self.command != "GET":
@@ -394,7 +394,7 @@ class IntentCountingProxy(BaseHTTPRequestHandler):
                 count_row = db_connection.execute(
                     "SELECT count(*) FROM rollbacks_attempt WHERE state = 'in_flight'"
                 ).fetchone()
-            self.seen.append((self.path, count_row[0] if count_row else 0))
+            self.intent_counts.append((self.path, count_row[0] if count_row else 0))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         upstream_url = urlsplit(self.behind)
         upstream = HTTPConnection(upstream_url.hostname or "", upstream_url.port, timeout=10)
@@ -423,7 +423,9 @@ def hosting_proxy(scenario: Any) -> Iterator[type[IntentCountingProxy]]:
     hosting = Connection.objects.get(provider="vercel")
     params = connection.get_connection_params()
     dsn = psycopg.conninfo.make_conninfo(**{name: params[name] for name in CONNECTION_PARAMS if params.get(name)})
-    handler_class = type("Watching", (IntentCountingProxy,), {"behind": hosting.base_url, "database": dsn, "seen": []})
+    handler_class = type(
+        "Watching", (IntentCountingProxy,), {"behind": hosting.base_url, "database": dsn, "intent_counts": []}
+    )
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler_class)
     Thread(target=server.serve_forever, daemon=True).start()
     Connection.objects.filter(pk=hosting.pk).update(base_url=f"http://127.0.0.1:{server.server_port}")
@@ -440,8 +442,8 @@ def test_intent_is_committed_before_provider_receives_request(
     def advance_until_request_sent(run: Rollback) -> bool:
         racer_pool.run_simultaneously(*[partial(loop.advance, run.pk)] * 4)
         run.refresh_from_db()
-        return bool(hosting_proxy.seen)
+        return bool(hosting_proxy.intent_counts)
 
     scenario.run(rollback, until=advance_until_request_sent)
-    assert hosting_proxy.seen
-    assert [intent_count for _, intent_count in hosting_proxy.seen] == [1] * len(hosting_proxy.seen)
+    assert hosting_proxy.intent_counts
+    assert [intent_count for _, intent_count in hosting_proxy.intent_counts] == [1] * len(hosting_proxy.intent_counts)

@@ -90,21 +90,21 @@ def force_state(rollback: Rollback, state: str) -> datetime:
 
 @transaction.atomic
 def force_vote(
-    question: Question, person: Person, approver_slot: Seat, decision: str = "approve", until: Any = None
+    approval_request: Question, person: Person, approver_slot: Seat, decision: str = "approve", until: Any = None
 ) -> Vote:
     """Insert a vote, bypassing application checks, and log it."""
     vote = Vote.objects.create(
-        organisation_id=question.organisation_id,
-        question=question,
+        organisation_id=approval_request.organisation_id,
+        question=approval_request,
         seat=approver_slot,
         person=person,
         decision=decision,
-        requester_id=question.requester_id,
-        content_hash=question.content_hash,
+        requester_id=approval_request.requester_id,
+        content_hash=approval_request.content_hash,
         role=approver_slot.roles[0],
-        expires_at=until or question.expires_at,
+        expires_at=until or approval_request.expires_at,
     )
-    record_event(votings.APPROVED, question, by=person, **EVENT_DETAILS)
+    record_event(votings.APPROVED, approval_request, by=person, **EVENT_DETAILS)
     return vote
 
 
@@ -294,9 +294,9 @@ def test_first_final_state_of_approval_request_is_permanent(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
     @transaction.atomic
-    def close(question: Question, state: str) -> None:
-        Question.objects.filter(pk=question.pk).update(state=state)
-        record_event(votings.VOIDED, question, by=SYSTEM, **EVENT_DETAILS)
+    def close(approval_request: Question, state: str) -> None:
+        Question.objects.filter(pk=approval_request.pk).update(state=state)
+        record_event(votings.VOIDED, approval_request, by=SYSTEM, **EVENT_DETAILS)
 
     states = ["granted", "rejected", "expired"] * 2
     for number in range(ROUNDS):

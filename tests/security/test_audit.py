@@ -30,7 +30,7 @@ ADVISORY = {
 class AdvisoryHandler(BaseHTTPRequestHandler):
     """A fake advisory API with one vulnerability; `response_override` replaces its query response."""
 
-    trouble: tuple[int, Any] | None = None
+    response_override: tuple[int, Any] | None = None
     withdrawn = False
 
     def do_POST(self) -> None:
@@ -38,7 +38,7 @@ class AdvisoryHandler(BaseHTTPRequestHandler):
         vulnerabilities = {"leaky": {"vulns": [{"id": ADVISORY["id"]}]}}
         self._respond(
             *(
-                self.trouble
+                self.response_override
                 or (200, {"results": [vulnerabilities.get(query["package"]["name"], {}) for query in queries]})
             )
         )
@@ -107,7 +107,7 @@ def test_unauditable_package_is_reported_and_audit_is_incomplete(advisory_server
 def test_bad_advisory_response_is_never_treated_as_clean(
     advisory_server: type[AdvisoryHandler], bad_response: tuple[int, Any]
 ) -> None:
-    advisory_server.trouble = bad_response
+    advisory_server.response_override = bad_response
     report = dependency_audit.audit_packages([SAFE_PACKAGE])
     assert [finding.level for finding in report.findings] == [NOT_AUDITED]
     assert "sound" in report.findings[0].text

@@ -32,10 +32,10 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.cast import ACTION_CASES, CHECK_CASES
-from tests.providers.conftest import allow_loopback, connect, log, sending
+from tests.providers.conftest import allow_loopback, attempt_context, connect, log
 from tests.rollbacks.conftest import PLAYBOOK, Scenario, scenario
 
-__all__ = ["allow_loopback", "connect", "log", "scenario", "sending"]
+__all__ = ["allow_loopback", "attempt_context", "connect", "log", "scenario"]
 
 CHECK_STEP = """
   - name: The flags are off
@@ -112,7 +112,7 @@ def test_adapter_does_not_leak_valid_credentials(
     slug: str,
     simulators: Simulators,
     connect: Any,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     log: list[str],
     caplog: pytest.LogCaptureFixture,
 ) -> None:
@@ -120,7 +120,7 @@ def test_adapter_does_not_leak_valid_credentials(
         pytest.skip("it has no simulator; that it tells nothing of what is refused is tried below")
     caplog.set_level(logging.DEBUG)
     provider, access = registry.get_provider(slug), connect(slug)
-    output = "\n".join(exercise_provider(provider, access, replace(sending, deadline_seconds=5)))
+    output = "\n".join(exercise_provider(provider, access, replace(attempt_context, deadline_seconds=5)))
     assert log or not provider.actions, "something was really asked"
     assert_no_leak("\n".join([output, *log, caplog.text]), access.credentials, provider.name)
 
@@ -130,7 +130,7 @@ def test_adapter_does_not_leak_rejected_credentials(
     slug: str,
     simulators: Simulators,
     allow_loopback: None,
-    sending: AttemptContext,
+    attempt_context: AttemptContext,
     log: list[str],
     caplog: pytest.LogCaptureFixture,
 ) -> None:
@@ -139,7 +139,7 @@ def test_adapter_does_not_leak_rejected_credentials(
     base_url = simulators.get_url(slug) if simulator_info else UNREACHABLE_URL
     access = ConnectionConfig(base_url, simulator_info.get("settings", {}), build_canary_credentials(provider))
     assert all(field.name in access.credentials for field in provider.credentials)
-    output = "\n".join(exercise_provider(provider, access, replace(sending, deadline_seconds=5)))
+    output = "\n".join(exercise_provider(provider, access, replace(attempt_context, deadline_seconds=5)))
     assert_no_leak("\n".join([output, *log, caplog.text]), access.credentials, provider.name)
 
 

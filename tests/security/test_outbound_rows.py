@@ -22,12 +22,12 @@ from rollback_portal.sdk.network import egress_policy
 from tests.accounts.conftest import ada, make_api_client, mallory, team
 from tests.conventions.sources import list_nodes, parse_modules
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.providers.conftest import allow_loopback, sending, serve
+from tests.providers.conftest import allow_loopback, attempt_context, serve
 from tests.providers.foreign import register
 from tests.providers.raw import RawRequest, RawServer, respond_with, respond_with_bytes
 from tests.providers.test_outbound import DISALLOWED_URLS
 
-__all__ = ["ada", "allow_loopback", "mallory", "sending", "serve", "team"]
+__all__ = ["ada", "allow_loopback", "attempt_context", "mallory", "serve", "team"]
 
 # One example of each form in row 38; tests/providers/test_outbound.py tests all forms against the guard.
 UNSAFE_URLS = [
@@ -158,7 +158,7 @@ def test_row_39_host_with_any_private_ip_is_not_called(
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 def test_row_40_no_http_client_follows_redirects(
-    serve: Any, sending: AttemptContext, environment: Environment, status: int
+    serve: Any, attempt_context: AttemptContext, environment: Environment, status: int
 ) -> None:
     target = serve(respond_with(200, {}))
     server = serve(respond_with(status, b"", {"Location": f"{target.url}/latest/"}))
@@ -167,7 +167,7 @@ def test_row_40_no_http_client_follows_redirects(
     assert f"answered {status}" in check_result.message
     api = ApiClient("X", "", lambda access: {"Authorization": "Bearer a-token"})
     assert api.read(ConnectionConfig(server.url, {}, {}), "/").status == status
-    assert api.mutate(ConnectionConfig(server.url, {}, {}), sending, "POST", "/").status == status
+    assert api.mutate(ConnectionConfig(server.url, {}, {}), attempt_context, "POST", "/").status == status
     assert target.requests == []
 
 

@@ -265,9 +265,11 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
 
 def _request_kill_switch_lift(tenant: Tenant) -> Question:
     """Create an approval request that has only the generic page: lifting the organisation's kill switch."""
-    by = tenant.people["operator"]
-    kill_switch = deployments.freeze(tenant.organisation, by=by, stops="rollbacks", scope="organisation", reason="Hold")
-    return lifting.request_lift(kill_switch, by=by, reason="It is over")
+    actor = tenant.people["operator"]
+    kill_switch = deployments.freeze(
+        tenant.organisation, by=actor, stops="rollbacks", scope="organisation", reason="Hold"
+    )
+    return lifting.request_lift(kill_switch, by=actor, reason="It is over")
 
 
 def _create_pending_acknowledgement(approval_request: Question, person: Person) -> Debt:
@@ -322,8 +324,8 @@ def _create_pending_update(tenant: Tenant, incident: Incident) -> dict[str, Any]
 
 def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]:
     """Create a note with an attachment, an update and its route, a shared link and a document."""
-    by, superuser = tenant.people["responder"], tenant.people["everything"]
-    note = notes.add_note(incident, by=by, text="Seen", files=[notes.UploadedAttachment("log.txt", b"error")])
+    actor, superuser = tenant.people["responder"], tenant.people["everything"]
+    note = notes.add_note(incident, by=actor, text="Seen", files=[notes.UploadedAttachment("log.txt", b"error")])
     chat = ConnectionFactory(
         organisation=tenant.organisation,
         provider="slack",
@@ -333,13 +335,13 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     )
     route_fields = {"name": "Partners", "audience": "internal", "moment": "by_hand", "connection": chat}
     route = create_route(tenant.organisation, by=superuser, **route_fields)
-    update = post_update(incident, by=by, audience="internal", text="We look.")
+    update = post_update(incident, by=actor, audience="internal", text="We look.")
     document = create_from_upload(
         tenant.organisation, by=superuser, data=b"# Rollback\n\n1. Put the previous version back\n", name="a.md"
     )
     account = ChatAccount.objects.create(
         organisation=tenant.organisation,
-        person=by,
+        person=actor,
         signer="s",
         team="T",
         account="U",
@@ -350,7 +352,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     )
     device = Device.objects.create(
         organisation=tenant.organisation,
-        person=by,
+        person=actor,
         name="Phone",
         endpoint="https://push.example/1",
         public_key="k",
@@ -358,7 +360,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     )
     message = Notice.objects.create(
         organisation=tenant.organisation,
-        person=by,
+        person=actor,
         way="phone",
         device=device,
         reason="test",
@@ -372,7 +374,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     starts_at = timezone.now() + timedelta(days=1)
     announcement = Announcement("Upgrade", "", starts_at, starts_at + timedelta(hours=1), (component.pk,))
     return {
-        "maintenance": publish(tenant.organisation, announcement, by=by).pk,
+        "maintenance": publish(tenant.organisation, announcement, by=actor).pk,
         "chat_account": account.pk,
         "device": device.pk,
         "message": message.pk,
@@ -380,7 +382,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         "file": note.attachments.get().pk,
         "route": route.pk,
         "update": update.pk,
-        "link": shared_links.create_link(incident, by=by, audience="public").pk,
+        "link": shared_links.create_link(incident, by=actor, audience="public").pk,
         "document": document.pk,
         "subscription": Subscription.objects.create(
             organisation=tenant.organisation, address="a@b.example", asked_at=timezone.now()

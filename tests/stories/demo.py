@@ -53,7 +53,9 @@ class Instance:
     def wait_until_ready(self) -> None:
         """Wait for /readyz to return 200. Raise AssertionError with the process output on failure."""
         eventually(
-            self._is_ready, within=START_TIMEOUT_SECONDS, what=lambda: f"readiness:\n{self.output_path.read_text()}"
+            self._is_ready,
+            within=START_TIMEOUT_SECONDS,
+            description=lambda: f"readiness:\n{self.output_path.read_text()}",
         )
 
     def _is_ready(self) -> bool:
@@ -133,7 +135,11 @@ def running_instance(factory: Callable[[Path], Instance]) -> Iterator[Any]:
 
 
 def eventually(
-    condition: Callable[[], Any], *, within: float = 30.0, what: str | Callable[[], str] = "it", interval: float = 0.1
+    condition: Callable[[], Any],
+    *,
+    within: float = 30.0,
+    description: str | Callable[[], str] = "it",
+    interval: float = 0.1,
 ) -> Any:
     """Poll `condition()` and return its first truthy result. Raise AssertionError after `within` seconds."""
     deadline = time.monotonic() + within
@@ -141,4 +147,6 @@ def eventually(
         if outcome := condition():
             return outcome
         time.sleep(interval)  # other processes can only be polled
-    raise AssertionError(f"Within {within:.0f} s there was no {what() if callable(what) else what}")
+    raise AssertionError(
+        f"Within {within:.0f} s there was no {description() if callable(description) else description}"
+    )

@@ -44,7 +44,7 @@ def test_rollback_survives_plan_change_and_web_process_failures(cast: DemoUsers,
     approver.close()
     killed_pid = demo.send_signal("web", SIGKILL)
     demo.speed_up_propagation()
-    eventually(lambda: demo.pid("web") != killed_pid, within=90, what="new web process")
+    eventually(lambda: demo.pid("web") != killed_pid, within=90, description="new web process")
     wait_for_state(requester, "succeeded")
     assert_live(requester)
     assert all(page.evaluate(marker_check) for page, marker_check in marked_pages), "a page was loaded again"

@@ -98,7 +98,7 @@ def assert_denial_reasons_shown(page: Page, cast: DemoUsers, path: str) -> None:
 
 def assert_approvers_notified(demo: Demo, path: str) -> None:
     """A message with the link is posted to the team's Slack channel."""
-    eventually(lambda: path in str(demo.outside.state("slack")), what="message with the link")
+    eventually(lambda: path in str(demo.outside.state("slack")), description="message with the link")
 
 
 def assert_approval_fits_phone_screen(page: Page) -> None:

@@ -47,7 +47,9 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     page.get_by_label("Mail address").fill(SUBSCRIBER_EMAIL)
     page.get_by_role("button", name="Ask for the mails").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
-    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], what="a question in her mailbox")[0]
+    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], description="a question in her mailbox")[
+        0
+    ]
     page.goto(re.search(r"http://\S+", confirmation_email["text"])[0])  # type: ignore[index]
     assert_accessible(page)
     page.get_by_role("button", name="Yes, mail me").click()
@@ -55,7 +57,9 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     commander.get_by_label("For whom").select_option("public")
     commander.get_by_label("Status update", exact=True).fill("We are looking into it.")
     commander.get_by_role("button", name="Post the update").click()
-    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], what="the update in her mailbox")[0]
+    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update in her mailbox")[
+        0
+    ]
     assert "We are looking into it." in update_email["text"]
     page.goto(re.search(r"<(.+)>", update_email["headers"]["List-Unsubscribe"])[1])  # type: ignore[index]
     page.get_by_role("button", name="End these mails").click()

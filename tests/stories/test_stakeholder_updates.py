@@ -127,4 +127,4 @@ def reload_until_state(page: Page, state: str) -> None:
         except Error:
             return False  # the page was auto-refreshing
 
-    eventually(has_state, within=RUN_TIMEOUT_MS / 1000, what=f"state {state}", interval=1)
+    eventually(has_state, within=RUN_TIMEOUT_MS / 1000, description=f"state {state}", interval=1)

@@ -57,8 +57,8 @@ def set_rotation(request: Request, duty: str, body: NewRotation) -> dict[str, An
         rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in dict.fromkeys(body.people)
     ]
     role = rest_api.resolve_reference(Role, request, "role", slug=body.role) if body.role else None
-    by = rest_api.get_actor(request)
-    rotations.set_rotation(request.organisation, by=by, duty=duty, people=people, role=role, **rotation_fields)
+    actor = rest_api.get_actor(request)
+    rotations.set_rotation(request.organisation, by=actor, duty=duty, people=people, role=role, **rotation_fields)
     return _paginate_rotations(request)
 
 

@@ -47,9 +47,9 @@ def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
     """Requires the `admin` scope. Existing due dates do not change."""
     rest_api.require_scope(request, rest_api.ADMIN)
     closed = [(closed_day.day, closed_day.name) for closed_day in body.closed]
-    by = rest_api.get_actor(request)
+    actor = rest_api.get_actor(request)
     return _serialize_calendar(
-        set_calendar(request.organisation, by=by, region=body.region, closed=closed, worked=body.worked)
+        set_calendar(request.organisation, by=actor, region=body.region, closed=closed, worked=body.worked)
     )
 
 

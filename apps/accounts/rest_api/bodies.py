@@ -74,15 +74,15 @@ class OneOf:
     The page's form offers the same list.
 
     The choices appear in the OpenAPI schema and in the error message. With `any_case`, “Production” matches production.
-    With `filter`, any value is accepted and an unknown one matches nothing. With `named`, any value is accepted too,
-    because the receiving function resolves the organisation's custom names.
+    With `filter`, any value is accepted and an unknown one matches nothing. With `custom_names`, any value is
+    accepted too, because the receiving function resolves the organisation's custom names.
     """
 
     def __init__(
-        self, choices: Iterable[str], *, any_case: bool = False, filter: bool = False, named: bool = False
+        self, choices: Iterable[str], *, any_case: bool = False, filter: bool = False, custom_names: bool = False
     ) -> None:
         self.choices = tuple(str(choice) for choice in choices)
-        self._any_case, self._allow_unknown = any_case, filter or named
+        self._any_case, self._allow_unknown = any_case, filter or custom_names
 
     def __get_pydantic_core_schema__(self, source: Any, handler: Any) -> Any:
         """Validate after the string has been trimmed."""

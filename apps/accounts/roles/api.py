@@ -121,8 +121,8 @@ def get_role(request: Request, slug: str) -> dict[str, Any]:
 def create_role(request: Request, body: NewRole) -> Status:
     """Requires the `admin` scope and an administrator."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.require_person(request)
-    role = changes.create_role(request.organisation, by=by, **body.model_dump())
+    actor = rest_api.require_person(request)
+    role = changes.create_role(request.organisation, by=actor, **body.model_dump())
     return Status(201, _serialize_role_by_slug(request, role.slug))
 
 
@@ -183,10 +183,10 @@ def delete_holding(request: Request, id: str, slug: str) -> dict[str, Any]:
 @router.put("/people/{id}/contact", response=dict, summary="Change how a person is called")
 def set_contact(request: Request, id: str, body: Contact) -> dict[str, Any]:
     """Your own details require the `write` scope. Administrators can change other people's with the `admin` scope."""
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     person = rest_api.get_or_404(Person, request, pk=id)
-    rest_api.require_scope(request, *((rest_api.WRITE, rest_api.ADMIN) if by.pk == person.pk else (rest_api.ADMIN,)))
-    return person_as_json(lifecycle.change_contact(person, phone=body.phone, by=by), by)
+    rest_api.require_scope(request, *((rest_api.WRITE, rest_api.ADMIN) if actor.pk == person.pk else (rest_api.ADMIN,)))
+    return person_as_json(lifecycle.change_contact(person, phone=body.phone, by=actor), actor)
 
 
 def _serialize_role_by_slug(request: Request, slug: str) -> dict[str, Any]:

@@ -28,7 +28,7 @@ class StaleRequestError(ApplicationError):
 
 @transaction.atomic
 def vote(
-    question: Question,
+    approval_request: Question,
     *,
     by: Person,
     decision: str,
@@ -43,33 +43,35 @@ def vote(
     Repeating an identical vote returns the first one. Raises StaleRequestError (content changed), ForbiddenError,
     ApplicationError (expired or decided) or InvalidInputError (loss not accepted, or name not confirmed).
     """
-    question = Question.objects.select_for_update().get(pk=question.pk, organisation_id=question.organisation_id)
-    withdraw_lapsed_votes(question)
-    models.prefetch_related_objects([question], "seats", "votes")
+    approval_request = Question.objects.select_for_update().get(
+        pk=approval_request.pk, organisation_id=approval_request.organisation_id
+    )
+    withdraw_lapsed_votes(approval_request)
+    models.prefetch_related_objects([approval_request], "seats", "votes")
     vote_key = (by.pk, decision, content_hash)
-    for recorded_vote in question.votes.all():
+    for recorded_vote in approval_request.votes.all():
         if (recorded_vote.person_id, recorded_vote.decision, recorded_vote.content_hash) == vote_key:
             return recorded_vote
-    assignment = _assign_slot(question, by, decision, content_hash, role)
+    assignment = _assign_slot(approval_request, by, decision, content_hash, role)
     if decision == "approve":
-        require_acceptance(question, accepts, confirm)
+        require_acceptance(approval_request, accepts, confirm)
     recorded_vote = Vote(
-        organisation_id=question.organisation_id,
+        organisation_id=approval_request.organisation_id,
         seat=assignment.seat,
         person=by,
-        requester_id=question.requester_id,
-        content_hash=question.content_hash,
+        requester_id=approval_request.requester_id,
+        content_hash=approval_request.content_hash,
         decision=decision,
         role=assignment.role,
         note=note.strip(),
         accepts=list(accepts),
-        expires_at=question.expires_at,
+        expires_at=approval_request.expires_at,
     )
-    question.votes.add(recorded_vote, bulk=False)
-    _record_vote(question, recorded_vote, by, is_substitute=assignment.is_substitute)
+    approval_request.votes.add(recorded_vote, bulk=False)
+    _record_vote(approval_request, recorded_vote, by, is_substitute=assignment.is_substitute)
     if decision == "approve":
-        record_suspected_duplicates(question, recorded_vote)
-    _close_if_decided(question, by, recorded_vote)
+        record_suspected_duplicates(approval_request, recorded_vote)
+    _close_if_decided(approval_request, by, recorded_vote)
     return recorded_vote
 
 

@@ -250,7 +250,7 @@ def _select_with_minimums(
         and not has_approvers
         and not any(candidate.waives_approval for candidate in candidates)
     ):
-        scope = situation.places[0]
+        scope = situation.scopes[0]
         selection = select_rule(
             [*candidates, _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))]
         )

@@ -28,7 +28,7 @@ class EnvironmentScope:
     kind: str
 
     @classmethod
-    def of(cls, environment: Any) -> EnvironmentScope:
+    def from_environment(cls, environment: Any) -> EnvironmentScope:
         return cls(str(environment.pk), str(environment.service_id), environment.kind)
 
 
@@ -37,7 +37,7 @@ def get_environment_scopes(environment: Any, *, reaches_production: bool = False
 
     An environment that reaches production matches only as production, whatever its kind.
     """
-    scope = EnvironmentScope.of(environment)
+    scope = EnvironmentScope.from_environment(environment)
     production_scope = replace(scope, kind=PRODUCTION)
     if reaches_production or scope == production_scope:
         return (production_scope,)
@@ -54,7 +54,7 @@ class Situation:
     kind: str
     severity: str = ""
     procedure: str = ""
-    places: tuple[EnvironmentScope, ...] = ()
+    scopes: tuple[EnvironmentScope, ...] = ()
     impacts: frozenset[str] = frozenset()
     right: str = APPROVE  # vote permission, unless `elevated_permission` applies
     changes_production: bool = False
@@ -65,7 +65,7 @@ class Situation:
 
         The permission to approve a restore also covers any other destruction that it involves.
         """
-        if not any(scope.kind == PRODUCTION for scope in self.places):
+        if not any(scope.kind == PRODUCTION for scope in self.scopes):
             return ""
         if RESTORE in self.impacts:
             return APPROVE_RESTORES
@@ -73,7 +73,7 @@ class Situation:
 
     def as_json(self) -> dict[str, Any]:
         """Serialize the situation for storage."""
-        scopes = [vars(scope) for scope in self.places]
+        scopes = [vars(scope) for scope in self.scopes]
         return {
             "kind": self.kind,
             "severity": self.severity,
@@ -108,7 +108,7 @@ def rule_matches(rule: Any, situation: Situation) -> bool:
         and _condition_allows(rule.severities, situation.severity)
         and _condition_allows(rule.procedures, situation.procedure)
         and (not rule.impacts or not situation.impacts.isdisjoint(rule.impacts))
-        and (not _has_scope_condition(rule) or any(_matches_scope(rule, scope) for scope in situation.places))
+        and (not _has_scope_condition(rule) or any(_matches_scope(rule, scope) for scope in situation.scopes))
     )
 
 

@@ -58,7 +58,7 @@ def _find_shared_situation(rule_a: Any, rule_b: Any) -> Situation | None:
         kind=next(iter(kinds or REQUEST_KINDS)),
         severity=next(iter(severities or []), ""),
         procedure=next(iter(procedures or []), ""),
-        places=(EnvironmentScope("", "", next(iter(environment_kinds or []), "")),),
+        scopes=(EnvironmentScope("", "", next(iter(environment_kinds or []), "")),),
         impacts=frozenset(rule_a.impacts) | frozenset(rule_b.impacts),
     )
 

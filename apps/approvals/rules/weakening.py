@@ -64,7 +64,7 @@ def _get_requirement(
 
 
 def _is_production_start(situation: Situation) -> bool:
-    return situation.kind == "rollback.start" and situation.places[0].kind == PRODUCTION
+    return situation.kind == "rollback.start" and situation.scopes[0].kind == PRODUCTION
 
 
 def _iter_situations(rules: Sequence[Any], changed_rules: Sequence[Any]) -> Iterator[Situation]:

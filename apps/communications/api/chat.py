@@ -55,10 +55,10 @@ def delete_chat_account(request: Request, id: str) -> Status:
 class NewLoudness(rest_api.Body):
     """The severities, such as P0, at which a whole channel is mentioned."""
 
-    everybody: list[Annotated[str, rest_api.OneOf(Severity, named=True)]] = Field(
+    everybody: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
         [], max_length=10, description="At these everybody in the channel is called"
     )
-    present: list[Annotated[str, rest_api.OneOf(Severity, named=True)]] = Field(
+    present: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
         [], max_length=10, description="At these only who is there just now"
     )
 

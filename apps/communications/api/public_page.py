@@ -49,7 +49,7 @@ def put_status_page(request: Request, body: Page) -> dict[str, Any]:
         request.organisation,
         by=request.actor,
         open=body.open,
-        words=body.words,
+        intro=body.words,
         names=component_names,
         mail=email_connection,
     )

@@ -86,11 +86,11 @@ def build_reply(text: str) -> Message:
 
 
 def handle_webhook(
-    sender: Any, *, connection: Connection, delivery: str, told: Mapping[str, Any], **_: Any
+    sender: Any, *, connection: Connection, delivery: str, payload: Mapping[str, Any], **_: Any
 ) -> str | None:
     """Handle a chat interaction. Return the response body for a slash command, otherwise None."""
     provider = get_chat_provider(connection)
-    interaction = provider.parse_interaction(told) if provider else None
+    interaction = provider.parse_interaction(payload) if provider else None
     if provider is None or interaction is None or not interaction.user:
         return None
     if interaction.command:

@@ -75,12 +75,12 @@ def request_approval(
     return approval_request
 
 
-def publish_approved(question: Question, by: Any) -> None:
+def publish_approved(approval_request: Question, by: Any) -> None:
     """Publish exactly the approved announcement, attributed to its author.
 
     Raises ApplicationError if it has ended, a component was removed, or the maintenance was cancelled.
     """
-    pending = WaitingMaintenance.objects.select_related("author", "organisation").get(question=question)
+    pending = WaitingMaintenance.objects.select_related("author", "organisation").get(question=approval_request)
     announcement = Announcement(
         title=pending.given["title"],
         text=pending.given["text"],
@@ -104,9 +104,9 @@ def publish_approved(question: Question, by: Any) -> None:
     save_revision(maintenance, announcement, by=pending.author)
 
 
-def list_facts(question: Question) -> list[Fact]:
+def list_facts(approval_request: Question) -> list[Fact]:
     """Return the text and times for approvers, as the public would see them."""
-    pending = WaitingMaintenance.objects.select_related("organisation").get(question=question)
+    pending = WaitingMaintenance.objects.select_related("organisation").get(question=approval_request)
     since, until = (
         format_local_time(pending.organisation, datetime.fromisoformat(pending.given[field_name]))
         for field_name in ("starts_at", "ends_at")

@@ -204,16 +204,18 @@ def remind_approvers(approval_request: Question, event: Event) -> int:
     return queued_count + notify_people(channels, "\n".join(lines), **notify_options, **notice_fields)
 
 
-def describe_reminder_channels(question: Question, position: int | None) -> list[str]:
+def describe_reminder_channels(approval_request: Question, position: int | None) -> list[str]:
     """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
     chat_labels = [
-        (chat.name, format_channel_name(chat.settings.get("channel"))) for chat in _list_request_chats(question)
+        (chat.name, format_channel_name(chat.settings.get("channel"))) for chat in _list_request_chats(approval_request)
     ]
-    slot_roles = None if position is None else [slot.roles for slot in question.seats.filter(position=position)]
+    slot_roles = None if position is None else [slot.roles for slot in approval_request.seats.filter(position=position)]
     channels = RecipientChannels(
-        get_pending_approvers(question, slot_roles), question.incident or question, question.organisation_id
+        get_pending_approvers(approval_request, slot_roles),
+        approval_request.incident or approval_request,
+        approval_request.organisation_id,
     )
-    urgent = is_urgent(question.incident)
+    urgent = is_urgent(approval_request.incident)
     channels_by_name = {
         person.name: channels.list_labels(person)
         + [channel.value for channel in channels.list_phone_channels(person) if urgent]

@@ -92,21 +92,21 @@ def notify_people(
             queued_count += enqueue_for_person(
                 person,
                 text,
-                way=PersonalChannel.MAIL,
+                channel=PersonalChannel.MAIL,
                 rings=should_ring,
                 connection=channels.email_connection,
                 **notice_fields,
             )
         for device in channels.list_devices(person):
             queued_count += enqueue_for_person(
-                person, text, way=PersonalChannel.PHONE, rings=should_ring, device=device, **notice_fields
+                person, text, channel=PersonalChannel.PHONE, rings=should_ring, device=device, **notice_fields
             )
         for channel in channels.list_phone_channels(person) if person.pk in wakes else ():
             number = normalise_phone_number(person.phone)
             queued_count += enqueue_for_person(
                 person,
                 text,
-                way=channel,
+                channel=channel,
                 rings=True,
                 connection=channels.phone_connection,
                 number=number,

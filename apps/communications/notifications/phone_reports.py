@@ -12,10 +12,10 @@ from apps.timeline.clock import database_now
 from rollback_portal.sdk.capabilities.inbound_events import SupportsMessageReceipts
 
 
-def handle_webhook(sender: Any, *, connection: Connection, told: dict[str, Any], **kwargs: Any) -> None:
+def handle_webhook(sender: Any, *, connection: Connection, payload: dict[str, Any], **kwargs: Any) -> None:
     """Record that an SMS was delivered or a call was answered, or the reason that it failed."""
     provider = registry.get_provider(connection.provider)
-    report = provider.arrival(told) if isinstance(provider, SupportsMessageReceipts) else None
+    report = provider.arrival(payload) if isinstance(provider, SupportsMessageReceipts) else None
     if report is None or not report.name:
         return
     if report.arrived:

@@ -45,18 +45,18 @@ def get_pending_approvers(
 
 
 def find_unreachable_approvers(
-    question: Question, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
 ) -> UnreachableApprovers | None:
     """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
 
     Once notices have been queued, their delivery status is used. Costs two queries if the request is posted in a chat.
     """
-    deliveries = _list_deliveries(question) if slot_roles is None else []
+    deliveries = _list_deliveries(approval_request) if slot_roles is None else []
     reached_ids = {person_id for person_id, state, error in deliveries if state == "delivered" or not error}
-    subject = question.incident or question
-    if None in reached_ids or (not deliveries and list_connections("chat", subject, question.organisation_id)):
+    subject = approval_request.incident or approval_request
+    if None in reached_ids or (not deliveries and list_connections("chat", subject, approval_request.organisation_id)):
         return None  # posted in a shared channel
-    approvers = get_pending_approvers(question, slot_roles)
+    approvers = get_pending_approvers(approval_request, slot_roles)
     if not approvers:
         return None
     if deliveries and not reached_ids:
@@ -65,7 +65,7 @@ def find_unreachable_approvers(
             f"No message has arrived: {deliveries[0][2]} {_format_call_advice(list(approvers))}",
             all_unreachable=True,
         )
-    channels = None if deliveries else RecipientChannels(approvers, subject, question.organisation_id)
+    channels = None if deliveries else RecipientChannels(approvers, subject, approval_request.organisation_id)
     reachable = {
         person: roles
         for person, roles in approvers.items()
@@ -75,7 +75,7 @@ def find_unreachable_approvers(
         return UnreachableApprovers(
             "Nobody can be told.", f"{NO_CHANNEL_MESSAGE} {_format_call_advice(list(approvers))}", all_unreachable=True
         )
-    roles_by_slot = [slot.roles for slot in list_open_slots(question)] if slot_roles is None else slot_roles
+    roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     uncovered_slots = [
         roles_by_slot[index]
         for index in find_unfillable_slots([_list_matching_ids(reachable, roles) for roles in roles_by_slot])

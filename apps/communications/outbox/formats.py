@@ -43,40 +43,40 @@ class MessageContent:
     details: Mapping[str, Any] | None = None  # for generic HTTP receivers
 
 
-def _build_chat_call(words: MessageContent) -> ActionCall:
-    if words.thread:
-        return ActionCall("reply", {"thread": words.thread, "text": words.text})
-    return ActionCall("post", {"text": words.text})
+def _build_chat_call(content: MessageContent) -> ActionCall:
+    if content.thread:
+        return ActionCall("reply", {"thread": content.thread, "text": content.text})
+    return ActionCall("post", {"text": content.text})
 
 
-def _build_email_call(words: MessageContent) -> ActionCall:
-    params = {"to": list(words.recipients), "subject": words.subject or words.title, "text": words.text}
+def _build_email_call(content: MessageContent) -> ActionCall:
+    params = {"to": list(content.recipients), "subject": content.subject or content.title, "text": content.text}
     return ActionCall(
-        "send", {**params, "unsubscribe": list(words.unsubscribe_urls)} if words.unsubscribe_urls else params
+        "send", {**params, "unsubscribe": list(content.unsubscribe_urls)} if content.unsubscribe_urls else params
     )
 
 
-def _build_status_page_call(words: MessageContent) -> ActionCall:
-    status = STATUS_BY_PHASE.get(IncidentState(words.phase), "") if words.phase else ""
-    if not words.thread:
-        return ActionCall("create", {"name": words.title, "body": words.text, "status": status or "investigating"})
+def _build_status_page_call(content: MessageContent) -> ActionCall:
+    status = STATUS_BY_PHASE.get(IncidentState(content.phase), "") if content.phase else ""
+    if not content.thread:
+        return ActionCall("create", {"name": content.title, "body": content.text, "status": status or "investigating"})
     if status == "resolved":
-        return ActionCall("resolve", {"incident": words.thread, "body": words.text})
-    return ActionCall("update", {"incident": words.thread, "body": words.text, "status": status or "investigating"})
+        return ActionCall("resolve", {"incident": content.thread, "body": content.text})
+    return ActionCall("update", {"incident": content.thread, "body": content.text, "status": status or "investigating"})
 
 
-def _build_paging_call(words: MessageContent) -> ActionCall:
+def _build_paging_call(content: MessageContent) -> ActionCall:
     """Trigger a page or, for an update, add it to the external incident. The final internal update resolves it."""
-    if not words.phase:
+    if not content.phase:
         return ActionCall(
-            "trigger", {"summary": (words.subject or words.title or words.text)[:MAX_PAGE_SUMMARY_LENGTH]}
+            "trigger", {"summary": (content.subject or content.title or content.text)[:MAX_PAGE_SUMMARY_LENGTH]}
         )
-    if words.audience != Visibility.INTERNAL:
-        params = {"incident": words.thread, "message": words.text, "subject": words.subject or words.title}
+    if content.audience != Visibility.INTERNAL:
+        params = {"incident": content.thread, "message": content.text, "subject": content.subject or content.title}
         return ActionCall("status_update", params)
-    if words.phase == IncidentState.RESOLVED:
-        return ActionCall("resolve", {"incident": words.thread, "resolution": words.text})
-    return ActionCall("note", {"incident": words.thread, "content": words.text})
+    if content.phase == IncidentState.RESOLVED:
+        return ActionCall("resolve", {"incident": content.thread, "resolution": content.text})
+    return ActionCall("note", {"incident": content.thread, "content": content.text})
 
 
 def build_phone_call(channel: str, content: MessageContent, callback_url: str) -> ActionCall:
@@ -90,12 +90,14 @@ def build_phone_call(channel: str, content: MessageContent, callback_url: str) -
     return ActionCall(str(channel), params, part=number)
 
 
-def _build_http_call(words: MessageContent) -> ActionCall:
-    return ActionCall("request", {"method": "POST", "path": "/", "json": {**(words.details or {}), "text": words.text}})
+def _build_http_call(content: MessageContent) -> ActionCall:
+    return ActionCall(
+        "request", {"method": "POST", "path": "/", "json": {**(content.details or {}), "text": content.text}}
+    )
 
 
-def _build_issue_call(words: MessageContent) -> ActionCall:
-    return ActionCall("create_issue", {"title": words.subject or words.title, "description": words.text})
+def _build_issue_call(content: MessageContent) -> ActionCall:
+    return ActionCall("create_issue", {"title": content.subject or content.title, "description": content.text})
 
 
 CALL_BUILDER_BY_ROLE: dict[str, Callable[[MessageContent], ActionCall]] = {

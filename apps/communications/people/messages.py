@@ -28,7 +28,7 @@ def enqueue_for_person(
     reason: str,
     subject: str,
     leads_to: str,
-    way: PersonalChannel,
+    channel: PersonalChannel,
     rings: bool = False,
     device: Device | None = None,
     connection: Connection | None = None,
@@ -44,23 +44,23 @@ def enqueue_for_person(
     notice_fields: dict[str, Any] = {
         "id": notice_id,
         "person": person,
-        "way": way,
+        "way": channel,
         "rings": rings,
         "leads_to": leads_to[:300],
         **extra_fields,
     }
-    if way is not PersonalChannel.PHONE:
+    if channel is not PersonalChannel.PHONE:
         text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[notice_id])}"
     if connection is not None:
         notice_fields["recipients"] = [number or person.email]
-        dedupe_key = f"{reason}:{person.pk}" + (f":{way}" if number else "")
+        dedupe_key = f"{reason}:{person.pk}" + (f":{channel}" if number else "")
         return enqueue(connection, text, reason=dedupe_key, subject=subject, **notice_fields)
     with transaction.atomic():
         _, created = Notice.objects.get_or_create(
             organisation_id=person.organisation_id,
             reason=reason,
             person=person,
-            way=way,
+            way=channel,
             device=device,
             connection=None,
             defaults={

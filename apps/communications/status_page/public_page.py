@@ -157,7 +157,7 @@ def configure(
     *,
     by: Any,
     open: bool,
-    words: str,
+    intro: str,
     names: dict[Any, str],
     mail: Connection | None = None,
 ) -> StatusPage:
@@ -166,11 +166,11 @@ def configure(
     Without `mail`, subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
-    words = clean_text(words, "words", limit=MAX_INTRO_LENGTH, required=False)
+    intro = clean_text(intro, "words", limit=MAX_INTRO_LENGTH, required=False)
     names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open
-    page.open, page.words, page.mail = open, words, mail
+    page.open, page.words, page.mail = open, intro, mail
     page.save()
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
     Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(

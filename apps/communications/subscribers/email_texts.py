@@ -21,7 +21,7 @@ def build_confirmation_email(subscription: Subscription) -> tuple[str, str]:
     An already confirmed subscriber only gets a link to their subscription page.
     """
     incident = subscription.incident
-    topic = status_words.ABOUT_ONE.format(title=incident.title) if incident else status_words.ABOUT_ALL
+    topic = status_words.ABOUT_INCIDENT.format(title=incident.title) if incident else status_words.ABOUT_ALL
     placeholders = {"name": subscription.organisation.name, "about": topic, "page": get_subscription_url(subscription)}
     if subscription.confirmed_at:
         return status_words.MAIL_KNOWN.format(**placeholders), status_words.MAIL_KNOWN_TEXT.format(**placeholders)

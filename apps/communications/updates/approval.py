@@ -122,13 +122,13 @@ def request_approval(
     return pending_update.question
 
 
-def publish_approved(question: Question, by: Any) -> None:
+def publish_approved(approval_request: Question, by: Any) -> None:
     """Publish exactly the approved text, attributed to its author. Raises ApplicationError if it is outdated."""
-    pending_update = WaitingUpdate.objects.select_related("author").get(question=question)
+    pending_update = WaitingUpdate.objects.select_related("author").get(question=approval_request)
     incident = lock_incident(pending_update.incident_id, pending_update.organisation_id)
     if pending_update.corrects_id:
         original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
-        apply_correction(original, pending_update.text, by=pending_update.author, approval_request=question)
+        apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
     fields = {"audience": pending_update.audience, "phase": pending_update.phase, "text": pending_update.text}
     try:
@@ -137,7 +137,7 @@ def publish_approved(question: Question, by: Any) -> None:
             fields,
             by=pending_update.author,
             next_update_minutes=pending_update.next_update_minutes,
-            approval_request=question,
+            approval_request=approval_request,
         )
     except InvalidInputError as error:
         raise ApplicationError(
@@ -159,9 +159,9 @@ def withdraw(pending_update: WaitingUpdate, *, by: Any) -> WaitingUpdate:
     return WaitingUpdate.objects.select_related("incident", "author", "question").get(pk=pending_update.pk)
 
 
-def list_facts(question: Question) -> list[Fact]:
+def list_facts(approval_request: Question) -> list[Fact]:
     """Return the text, the audience and the next update interval for approvers."""
-    pending_update = WaitingUpdate.objects.select_related("author", "corrects").get(question=question)
+    pending_update = WaitingUpdate.objects.select_related("author", "corrects").get(question=approval_request)
     minutes = pending_update.next_update_minutes
     replaced_facts = [Fact("Takes the place of", pending_update.corrects.text)] if pending_update.corrects else []
     return [

@@ -41,7 +41,7 @@ class Phase:
     name: str
     label: str
     state: str
-    at: datetime | None
+    started_at: datetime | None
 
 
 @dataclass(frozen=True)

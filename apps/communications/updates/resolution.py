@@ -66,16 +66,16 @@ def post_resolution(incident: Incident) -> int:
     ):
         return 0
     fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(locked_incident)}
-    by = _get_resolver(locked_incident)
+    actor = _get_resolver(locked_incident)
     policy_decision = approval.get_required_approval(locked_incident, audience)
     _create_follow_up_checklist(locked_incident)
-    if policy_decision and isinstance(by, Person):
+    if policy_decision and isinstance(actor, Person):
         approval.request_approval(
-            locked_incident, fields, by=by, next_update_minutes=None, policy_decision=policy_decision
+            locked_incident, fields, by=actor, next_update_minutes=None, policy_decision=policy_decision
         )
     elif not policy_decision:
-        publish_update(locked_incident, fields, by=by, next_update_minutes=None)
-    return int(not policy_decision or isinstance(by, Person))
+        publish_update(locked_incident, fields, by=actor, next_update_minutes=None)
+    return int(not policy_decision or isinstance(actor, Person))
 
 
 def _get_resolution_text(incident: Incident) -> str:

@@ -132,7 +132,9 @@ class StatusPageForm(forms.Form):
         empty_label="nobody: people cannot subscribe",
     )
 
-    def __init__(self, data: Any, *, page: StatusPage, places: Iterable[Environment], names: dict[Any, str]) -> None:
+    def __init__(
+        self, data: Any, *, page: StatusPage, environments: Iterable[Environment], names: dict[Any, str]
+    ) -> None:
         super().__init__(data, initial={"open": page.open, "words": page.words, "mail": page.mail_id})
         connections = Connection.objects.active_in(page.organisation_id)
         email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
@@ -140,8 +142,8 @@ class StatusPageForm(forms.Form):
         assert isinstance(field, forms.ModelChoiceField)
         field.queryset = connections.filter(pk__in=email_connection_ids)
         self.component_names = names
-        self.places = list(places)
-        for environment in self.places:
+        self.environments = list(environments)
+        for environment in self.environments:
             self.fields[f"name_{environment.pk}"] = forms.CharField(
                 label=f"{environment.service.name}, {environment.name}",
                 required=False,
@@ -154,14 +156,15 @@ class StatusPageForm(forms.Form):
         """Return the new settings, with components in `order`. Environments not on the form keep their names."""
         all_names = {
             **self.component_names,
-            **{environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.places},
+            **{environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.environments},
         }
         ordered_names = {
             environment.pk: all_names[environment.pk]
             for environment in order
             if all_names.get(environment.pk, "").strip()
         }
-        return {**{name: self.cleaned_data[name] for name in ("open", "words", "mail")}, "names": ordered_names}
+        data = self.cleaned_data
+        return {"open": data["open"], "intro": data["words"], "mail": data["mail"], "names": ordered_names}
 
 
 class UpdateForm(forms.Form):
@@ -206,8 +209,8 @@ class ComponentSelectionForm(forms.Form):
         label="About", required=False, widget=forms.CheckboxSelectMultiple, help_text="None chosen means all of them."
     )
 
-    def __init__(self, data: Any, *, components: Sequence[Component], chosen: Sequence[UUID] = ()) -> None:
-        super().__init__(data, initial={"parts": [str(component_id) for component_id in chosen]})
+    def __init__(self, data: Any, *, components: Sequence[Component], selected_ids: Sequence[UUID] = ()) -> None:
+        super().__init__(data, initial={"parts": [str(component_id) for component_id in selected_ids]})
         field = self.fields["parts"]
         assert isinstance(field, forms.MultipleChoiceField)
         field.choices = [(str(component.pk), component.name) for component in components]

@@ -115,7 +115,7 @@ def edit_page(request: Request) -> HttpResponse:
         if request.POST
         else search_results
     )
-    form = StatusPageForm(request.POST or None, page=page, places=form_environments, names=component_names)
+    form = StatusPageForm(request.POST or None, page=page, environments=form_environments, names=component_names)
     if form.is_valid():
         saved_page = public.configure(request.organisation, by=request.person, **form.get_page_kwargs(environments))
         messages.success(request, "Everybody can read the page now." if saved_page.open else "The page is closed.")

@@ -166,10 +166,10 @@ def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
-def send_to_route(request: Request, pk: UUID, one: UUID, route: UUID) -> HttpResponse:
+def send_to_route(request: Request, pk: UUID, update_id: UUID, route: UUID) -> HttpResponse:
     """Manually send an update on a route that would not receive it automatically."""
     incident = get_internal_incident(request, pk)
-    update = get_or_404(Update.objects.filter(incident=incident).select_related("incident"), request, pk=one)
+    update = get_or_404(Update.objects.filter(incident=incident).select_related("incident"), request, pk=update_id)
     notification_routes.send_manually(update, get_or_404(Route, request, pk=route), by=request.person)
     messages.success(request, "It is on its way.")
     return redirect("communications:sent", pk)

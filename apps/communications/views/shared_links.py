@@ -100,9 +100,9 @@ def link_list(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
-def revoke_link(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+def revoke_link(request: Request, pk: UUID, link_id: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
-    link = Link.objects.filter(incident=incident, pk=one).first()
+    link = Link.objects.filter(incident=incident, pk=link_id).first()
     if link is None:
         raise NotFoundError("There is no such thing here.")
     shared_links.revoke(link, by=request.person)

@@ -101,11 +101,11 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
-def edit_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     """Correct the text of a posted update."""
     incident = get_internal_incident(request, pk)
     may_post_update(request.person, incident).raise_if_denied()
-    update = incident.updates.filter(pk=one).first()
+    update = incident.updates.filter(pk=update_id).first()
     if update is None:
         raise NotFoundError("There is no such thing here.")
     form = CorrectionForm(request.POST or None, initial={"text": update.text})
@@ -146,10 +146,10 @@ def pending_updates(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
-def withdraw_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     """Withdraw the user's own pending update."""
     incident = get_internal_incident(request, pk)
-    pending_update = WaitingUpdate.objects.filter(incident=incident, pk=one).first()
+    pending_update = WaitingUpdate.objects.filter(incident=incident, pk=update_id).first()
     if pending_update is None:
         raise NotFoundError("There is no such thing here.")
     approval.withdraw(pending_update, by=request.person)

@@ -155,8 +155,8 @@ def list_services(request: Request, listing: Query[rest_api.Listing]) -> dict[st
 def create_service(request: Request, body: NewService) -> Status:
     """Requires the `admin` scope and permission to manage services."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.get_actor(request)
-    service = lifecycle.create_service(request.organisation, by=by, **body.model_dump())
+    actor = rest_api.get_actor(request)
+    service = lifecycle.create_service(request.organisation, by=actor, **body.model_dump())
     return Status(201, serialize_service(_reload_service(service)))
 
 

@@ -34,7 +34,7 @@ def list_redeployments(request: Request, slug: str, name: str, listing: Query[re
     return rest_api.paginate_list(
         request,
         list(details_by_request),
-        render=lambda question: _serialize_request(question, details_by_request[question]),
+        render=lambda approval_request: _serialize_request(approval_request, details_by_request[approval_request]),
     )
 
 

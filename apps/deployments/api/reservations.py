@@ -55,9 +55,9 @@ class Windows(rest_api.Listing):
 def take_environment(request: Request, slug: str, name: str, body: NewOccupancy) -> dict[str, Any]:
     """Returns 409 `in_use`, naming the holder, if it is already reserved. Production cannot be reserved."""
     rest_api.require_scope(request, rest_api.WRITE)
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     return _serialize_reservation(
-        reservations.reserve(_get_environment(request, slug, name), by=by, reason=body.reason, until=body.until)
+        reservations.reserve(_get_environment(request, slug, name), by=actor, reason=body.reason, until=body.until)
     )
 
 
@@ -91,11 +91,11 @@ def give_environment_back(request: Request, id: str) -> Status:
 def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> Status:
     """The holder is notified by chat and email. Returns 409 `free` if the environment is not reserved."""
     rest_api.require_scope(request, rest_api.WRITE)
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     return Status(
         201,
         _serialize_reservation(
-            reservations.request_from_holder(_get_environment(request, slug, name), by=by, reason=body.reason)
+            reservations.request_from_holder(_get_environment(request, slug, name), by=actor, reason=body.reason)
         ),
     )
 

@@ -52,7 +52,7 @@ def list_blockable_work(organisation_id: Any) -> list[BlockedWork]:
 
 
 def filter_blocked_by(freeze: Freeze, all_blocked: Sequence[BlockedWork]) -> list[BlockedWork]:
-    """Return the work that this freeze blocks. Its `shared_connection_ids` must already be set."""
+    """Return the work that this freeze blocks. Its `also_holds` must already be set."""
     if freeze.stops != "rollbacks":
         return []
     return [work for work in all_blocked if _is_blocked_by(freeze, work)]
@@ -94,16 +94,19 @@ def describe_lift_effects(freeze: Freeze) -> str:
     return " ".join(sentences)
 
 
-def list_facts(question: Question) -> list[Fact]:
+def list_facts(approval_request: Question) -> list[Fact]:
     """Return the facts for approvers of a lift: the reason for the freeze, the reason to lift it, and the effects."""
-    freeze = Freeze.objects.select_related("created_by").get(pk=question.subject_id)
+    freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
     lift_facts = [
         Fact("Why it was frozen", f"{author_name}: {freeze.reason}"),
-        Fact("Why it can be lifted", question.rule_reason),
+        Fact("Why it can be lifted", approval_request.rule_reason),
     ]
     if freeze.together:
         lift_facts.append(
-            Fact("Where", GLOBAL_LIFT_MESSAGE if is_installation_operator(question.requester) else LOCAL_LIFT_MESSAGE)
+            Fact(
+                "Where",
+                GLOBAL_LIFT_MESSAGE if is_installation_operator(approval_request.requester) else LOCAL_LIFT_MESSAGE,
+            )
         )
     return [*lift_facts, Fact("When it is lifted", describe_lift_effects(freeze))]

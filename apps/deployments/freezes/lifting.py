@@ -103,8 +103,8 @@ class CommandLineOperator:
 
     pk = None
 
-    def __init__(self, *, asked: Person, named: Person) -> None:
-        self.name = f"the operator at the command line (for {asked.name}, who names {named.name})"
+    def __init__(self, *, requester: Person, approver: Person) -> None:
+        self.name = f"the operator at the command line (for {requester.name}, who names {approver.name})"
 
 
 @transaction.atomic
@@ -118,7 +118,7 @@ def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: P
         raise ApplicationError(
             "More than one person has to approve this. Leave out --second, and let them approve in a browser."
         )
-    operator = CommandLineOperator(asked=requester, named=approver)
+    operator = CommandLineOperator(requester=requester, approver=approver)
     approval_requests.void(approval_request, by=operator, reason="It was lifted on the command line.")
     lift(freeze, by=operator)
     if freeze.together:
@@ -136,7 +136,7 @@ def lift_global_freeze(group_id: UUID, *, by: Any = SYSTEM) -> None:
                     lift(freeze, by=by)
 
 
-def on_lift_approved(question: Question, by: Any) -> None:
+def on_lift_approved(approval_request: Question, by: Any) -> None:
     """Lift the freeze in the transaction of the deciding vote.
 
     Each organisation lifts its own row of a global freeze, after reviewing its own runs. If an installation operator
@@ -144,12 +144,12 @@ def on_lift_approved(question: Question, by: Any) -> None:
 
     Lock order: the organisation is locked before the voters, as it is when a role is revoked.
     """
-    lock_organisation(question.organisation_id)
-    consume_votes(question)
-    freeze = Freeze.objects.get(pk=question.subject_id, organisation_id=question.organisation_id)
+    lock_organisation(approval_request.organisation_id)
+    consume_votes(approval_request)
+    freeze = Freeze.objects.get(pk=approval_request.subject_id, organisation_id=approval_request.organisation_id)
     if freeze.lifted_at is None:
         lift(freeze, by=by)
-        if freeze.together and permissions.is_installation_operator(question.requester):
+        if freeze.together and permissions.is_installation_operator(approval_request.requester):
             transaction.on_commit(partial(lift_global_freeze, freeze.together))
 
 
@@ -176,7 +176,7 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
     minimum_rule = SubjectPolicy("Two of those who may freeze", requirement, None, LIFT_EXPIRES_MINUTES, floor=True)
     lock_rules_shared(freeze.organisation_id)
     return evaluate_situation(
-        freeze.organisation_id, Situation(LIFT_KIND, places=_list_scopes(freeze), right=FREEZE), minimum_rule
+        freeze.organisation_id, Situation(LIFT_KIND, scopes=_list_scopes(freeze), right=FREEZE), minimum_rule
     )
 
 

@@ -64,7 +64,7 @@ def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
 
 
 def attach_shared_connections(freezes: list[Freeze]) -> list[Freeze]:
-    """Set `shared_connection_ids` on each of one organisation's freezes, and return them."""
+    """Set `also_holds` on each of one organisation's freezes, and return them."""
     blocks = find_shared_blocks(freezes)
     for freeze in freezes:
         freeze.also_holds = frozenset(str(block.connection.pk) for block in blocks if block.freeze.pk == freeze.pk)

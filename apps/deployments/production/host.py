@@ -38,11 +38,11 @@ class HostReport:
 
     `deployments` maps each reference to its deployment, and `problem` explains a failed query. `is_complete` means that
     the provider has no older deployments than those listed. The data was valid at some time between `requested_at` and
-    `at`.
+    `fetched_at`.
     """
 
     host: str
-    at: datetime
+    fetched_at: datetime
     deployments: Mapping[str, HostedDeployment] = field(default_factory=dict)
     live: LiveRelease | None = None
     pinned: ProductionPin | None = None

@@ -89,17 +89,17 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
         return locked_env
     was_stuck, moving_to = locked_env.stuck_release, report.live.moving_to
     desired = (
-        get_or_create_release(locked_env, moving_to, report.deployments.get(moving_to), report.at)
+        get_or_create_release(locked_env, moving_to, report.deployments.get(moving_to), report.fetched_at)
         if moving_to
         else None
     )
     if reference := get_served_reference(report.live):
-        release = get_or_create_release(locked_env, reference, report.deployments.get(reference), report.at)
+        release = get_or_create_release(locked_env, reference, report.deployments.get(reference), report.fetched_at)
         if desired is None and release == locked_env.live:
             locked_env = _record_undone_rollout(locked_env, release, report.host)
         rolled_back = report.pinned is not None
         locked_env = _apply_live_release(
-            locked_env, release, SOURCE_HOST, report.host, report.at, rolled_back=rolled_back, desired=desired
+            locked_env, release, SOURCE_HOST, report.host, report.fetched_at, rolled_back=rolled_back, desired=desired
         )
     _save_rollout(locked_env, desired, report.live.stuck_reason, was_stuck)
     _sync_pin(locked_env, bool(report.pinned), report)
@@ -141,7 +141,8 @@ def _record_undone_rollout(environment: Environment, live: Deployment, host: str
 
 def _cause_of(environment: Environment, deployment: Deployment) -> ReleaseCause:
     return next(
-        (cause for ask in _cause_resolvers if (cause := ask(environment, deployment)) != ReleaseCause()), ReleaseCause()
+        (cause for resolver in _cause_resolvers if (cause := resolver(environment, deployment)) != ReleaseCause()),
+        ReleaseCause(),
     )
 
 
@@ -190,8 +191,8 @@ def refresh_host_timestamps(reports: Mapping[Any, HostReport]) -> None:
             [
                 list(reports),
                 [report.requested_at for report in reports.values()],
-                [report.at for report in reports.values()],
-                [report.at.isoformat() for report in reports.values()],
+                [report.fetched_at for report in reports.values()],
+                [report.fetched_at.isoformat() for report in reports.values()],
                 SOURCE_HOST,
             ],
         )
@@ -311,7 +312,7 @@ def serialize_host_report(report: HostReport) -> dict[str, Any]:
     """Return the report in the format of `Environment.host_says`."""
     return {
         "host": report.host,
-        "at": report.at.isoformat(),
+        "at": report.fetched_at.isoformat(),
         "live": report.live.reference if report.live else "",
         "source": report.live.source if report.live else "",
         "pinned": report.pinned.reference if report.pinned else "",
@@ -333,9 +334,9 @@ def _apply_live_release(
     rolled_back: bool = False,
     desired: Deployment | None = None,
 ) -> Environment:
-    """Write that the witness sees this release live, and return the environment. The caller holds its row.
+    """Record that a source reports this release as live, and return the environment. The caller holds the row lock.
 
-    `rolled_back`: the host says that this was a rollback. `desired` is the release that the host is rolling out.
+    `rolled_back` is True if the host reports a rollback. `desired` is the release that the host is rolling out.
     """
     previous = environment.live
     if previous and previous.pk == deployment.pk:
@@ -426,12 +427,12 @@ def _sync_pin(environment: Environment, holds: bool, report: HostReport) -> None
         if holds or held_before:
             _record_pin_event(environment, pin)
     elif pin and not pin_is_live and (holds or not (live and live.taken_back_by)):  # manual rollback or roll-forward
-        pin.lifted_at = report.at
+        pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment))
         pin = None
     if holds and live and pin is None:
-        since = (report.pinned.since if report.pinned else None) or report.at
+        since = (report.pinned.since if report.pinned else None) or report.fetched_at
         scope_fields = {"organisation_id": environment.organisation_id, "environment": environment}
         _record_pin_event(environment, Pin.objects.create(**scope_fields, deployment=live, holds=True, since=since))
 

@@ -30,8 +30,8 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
     releases = environment.deployments.filter(version__in=list_spellings(version))
     registered_commits = set(releases.values_list("commit", flat=True))
     known_commits = (registered_commits | {commit}) - {""}
-    longest = max(known_commits, key=len, default="")
-    if not all(is_same_commit(known, longest) for known in known_commits):
+    longest_commit = max(known_commits, key=len, default="")
+    if not all(is_same_commit(known_commit, longest_commit) for known_commit in known_commits):
         return True
     # Without commits to compare, a rollback between two releases with this label shows that they differ.
     pin = get_active_pin(environment) if "" in registered_commits else None

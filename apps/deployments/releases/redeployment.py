@@ -80,10 +80,10 @@ def request_redeployment(
     return approval_request
 
 
-def on_granted(question: Question, by: Any) -> None:
+def on_granted(approval_request: Question, by: Any) -> None:
     """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
-    pin = Pin.objects.select_related("environment__service").get(pk=question.subject_id)
-    content = _get_verified_content(question) or {}
+    pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
+    content = _get_verified_content(approval_request) or {}
     record_event(
         events.REDEPLOYMENT_ALLOWED,
         pin.environment,
@@ -91,7 +91,7 @@ def on_granted(question: Question, by: Any) -> None:
         environment=pin.environment.name,
         service=pin.environment.service.name,
         version=content.get("version", ""),
-        question=str(question.pk),
+        question=str(approval_request.pk),
     )
 
 
@@ -160,10 +160,10 @@ def list_root_causes(rollback_ids: Iterable[Any]) -> list[Mapping[str, str]]:
     return [content for approval_request in pin_requests if (content := _get_verified_content(approval_request))]
 
 
-def list_facts(question: Question) -> list[Fact]:
+def list_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to approvers: what broke, how it was fixed, and the effect of approving."""
-    content = _get_verified_content(question) or {}
-    pin = Pin.objects.select_related("deployment", "environment__service").get(pk=question.subject_id)
+    content = _get_verified_content(approval_request) or {}
+    pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
     return [
         Fact("Version", content.get("version", "")),
         Fact("Rolled back to", f"{pin.deployment.version} in {pin.environment}"),

@@ -126,8 +126,8 @@ def explain_no_target(environment: Environment) -> str:
 
 def describe_rolled_back(deployment: Deployment) -> str:
     """Return a sentence naming the rollback that reverted the deployment, or ""."""
-    by = deployment.taken_back_by
-    return f"{deployment.version} was rolled back by {by}." if by else ""
+    actor = deployment.taken_back_by
+    return f"{deployment.version} was rolled back by {actor}." if actor else ""
 
 
 def get_target_state(usable: bool | None, checked_at: datetime | None) -> str:
@@ -161,7 +161,7 @@ def check_availability(deployment: Deployment, host_report: HostReport | None) -
 def _build_target(deployment: Deployment, environment: Environment, context: FitnessContext) -> Target:
     usable, reason, checked_at = deployment.usable, deployment.usable_reason, deployment.checked_at
     if context.host and not context.host.problem:
-        (usable, reason), checked_at = check_availability(deployment, context.host), context.host.at
+        (usable, reason), checked_at = check_availability(deployment, context.host), context.host.fetched_at
     hosted = context.host.deployments.get(deployment.reference) if context.host else None
     is_live = deployment.pk == environment.live_id
     return Target(

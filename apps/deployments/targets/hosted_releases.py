@@ -84,7 +84,7 @@ def _store_as_good(
     locked_env = lock_environment(environment)
     deployments = []
     for release in releases:
-        deployment = get_or_create_release(locked_env, release.reference, release, host_report.at)
+        deployment = get_or_create_release(locked_env, release.reference, release, host_report.fetched_at)
         deployment.good = True
         deployment.served_at = deployment.served_at or release.created_at
         deployment.save(update_fields=["good", "served_at"])

@@ -61,4 +61,6 @@ def _store_results(environment: Environment, host_report: HostReport) -> None:
             deployment.usable, deployment.usable_reason, deployment.served_at = usable, reason, served_at
             deployment.save(update_fields=["usable", "usable_reason", "served_at"])
     # Updated last, so that a stale result never appears fresh.
-    Deployment.objects.filter(pk__in=[deployment.pk for deployment in deployments]).update(checked_at=host_report.at)
+    Deployment.objects.filter(pk__in=[deployment.pk for deployment in deployments]).update(
+        checked_at=host_report.fetched_at
+    )

@@ -51,8 +51,8 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
         _build_suspect(deployment, started_at) for deployment in (*earlier[:1], *recent, *later) if deployment != stuck
     ]
     if stuck:
-        why = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
-        ranked.insert(0, Suspect(stuck, (started_at - stuck.deployed_at).total_seconds(), why, is_stuck=True))
+        reason = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
+        ranked.insert(0, Suspect(stuck, (started_at - stuck.deployed_at).total_seconds(), reason, is_stuck=True))
     return ranked[:MAX_SUSPECTS]
 
 

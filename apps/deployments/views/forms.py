@@ -42,12 +42,12 @@ class LinesField(forms.CharField):
 class NamesField(LinesField):
     """Names that may contain spaces, one per line. `existing_names` are the names that the form displayed."""
 
-    known: Collection[str] = ()
+    known_names: Collection[str] = ()
 
     def to_python(self, value: Any) -> Any:
         """Return the names. Reject a line with commas that could be either one name or several."""
         try:
-            return parse_names("\n".join(super().to_python(value)), self.known)
+            return parse_names("\n".join(super().to_python(value)), self.known_names)
         except ParseError as error:
             raise forms.ValidationError(str(error)) from None
 
@@ -112,7 +112,7 @@ class EditServiceForm(ServiceForm):
             for dependency in service_description.list_dependencies(service, person)
         ]
         super().__init__(data, initial=initial)
-        cast(NamesField, self.fields["parts"]).known = {component.name for component in initial["parts"]}
+        cast(NamesField, self.fields["parts"]).known_names = {component.name for component in initial["parts"]}
 
     def update(self, service: Service) -> Service | None:
         """Update the service, or add the errors to the form and return None."""

@@ -20,7 +20,7 @@ router = Router(tags=["incidents"])
 class Judgement(rest_api.Body):
     """The incident's new severity."""
 
-    severity: Annotated[str, rest_api.OneOf(Severity, named=True)]
+    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     reason: str = ""
     judged_with: list[str] = Field(default_factory=list, max_length=20, description="Ids of who judged it with you")
 

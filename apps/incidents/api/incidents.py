@@ -31,7 +31,7 @@ class NewIncident(rest_api.Body):
     """A new incident. Only the title, severity, service and environment are required."""
 
     title: str = Field(description="What is broken, in a few words. Stakeholders read it.")
-    severity: Annotated[str, rest_api.OneOf(Severity, named=True)]
+    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     service: str = Field(description="The service's slug")
     environment: str = Field(description="The environment's name")
     summary: str = Field("", description="For those who work on it; stakeholders never read it.")

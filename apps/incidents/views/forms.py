@@ -51,14 +51,14 @@ class DeclareForm(forms.Form):
         label="What is affected", required=False, queryset=Part.objects.none(), widget=forms.CheckboxSelectMultiple
     )
 
-    def __init__(self, *args: Any, person: Any, place: str | None = None, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, person: Any, environment_id: str | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         severity_field = self.fields["severity"]
         assert isinstance(severity_field, forms.ChoiceField)
         severity_field.choices = terms.get_severity_choices(person.organisation_id)
         environment_picker = get_picker("environments", person, DECLARE)
         bind_pickers(self, environment=environment_picker)
-        selected: Environment | None = environment_picker.resolve_instance(place or "")
+        selected: Environment | None = environment_picker.resolve_instance(environment_id or "")
         if selected is None and not self.is_bound:  # preselect only if there are few environments
             selected = next(
                 (option.instance for option in environment_picker.plain_choices or () if option.instance.is_production),

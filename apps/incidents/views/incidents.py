@@ -97,7 +97,9 @@ def new_incident(request: Request) -> HttpResponse:
     may_declare(request.person).raise_if_denied()
     form_data, is_triage_request = request.POST, request.POST.get("deed") == "weigh"
     environment_id = request.GET.get("environment") or form_data.get("environment")
-    form = DeclareForm(None if is_triage_request else form_data or None, person=request.person, place=environment_id)
+    form = DeclareForm(
+        None if is_triage_request else form_data or None, person=request.person, environment_id=environment_id
+    )
     if is_triage_request:  # without JavaScript, a button runs the triage matrix; keep the input
         form.initial = {**form_data.dict(), "parts": form_data.getlist("parts")}
     if form.is_valid():
@@ -120,7 +122,7 @@ def new_incident(request: Request) -> HttpResponse:
 def component_choices(request: Request) -> HttpResponse:
     """Render the component checkboxes for the service selected on the declaration form."""
     may_declare(request.person).raise_if_denied()
-    form = DeclareForm(person=request.person, place=request.GET.get("environment"))
+    form = DeclareForm(person=request.person, environment_id=request.GET.get("environment"))
     return render(request, "incidents/_parts_to_mark.html", {"field": form["parts"]})
 
 

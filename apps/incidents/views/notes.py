@@ -45,17 +45,17 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
-def note_detail(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
     """Show a note's version history, and a correction form for its author."""
     incident = get_internal_incident(request, pk)
-    note = get_or_404(Note.objects.select_related("author").filter(incident=incident), request, pk=one)
+    note = get_or_404(Note.objects.select_related("author").filter(incident=incident), request, pk=note_id)
     form = EditNoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
     if form.is_valid():
         occurred_at = form.cleaned_data["occurred_at"] if "occurred_at" in form.changed_data else None
         notes.correct(note, by=request.person, text=form.cleaned_data["text"], occurred_at=occurred_at)
         messages.success(request, "The note reads differently now. What it said before stays here.")
         show_dst_notes(request, form)
-        return redirect("incidents:note", pk, one)
+        return redirect("incidents:note", pk, note_id)
     history = Event.objects.filter(
         organisation_id=incident.organisation_id, subject_kind="note", subject_id=str(note.pk)
     ).order_by("-seq")
@@ -70,10 +70,12 @@ def note_detail(request: Request, pk: UUID, one: UUID) -> HttpResponse:
 
 
 @require_GET
-def download_attachment(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+def download_attachment(request: Request, pk: UUID, attachment_id: UUID) -> HttpResponse:
     """Serve an attachment as a download. Uploaded content is never rendered inline."""
     incident = get_internal_incident(request, pk)
-    return build_download_response(get_or_404(Attachment.objects.filter(note__incident=incident), request, pk=one))
+    return build_download_response(
+        get_or_404(Attachment.objects.filter(note__incident=incident), request, pk=attachment_id)
+    )
 
 
 def build_download_response(attachment: Attachment) -> HttpResponse:

@@ -59,4 +59,4 @@ class ClientsForm(forms.Form):
     def __init__(self, organisation: Organisation, data: Any = None) -> None:
         current_clients = terms.list_clients(organisation.pk)
         super().__init__(data, initial={"names": current_clients})
-        cast(NamesField, self.fields["names"]).known = {client.name for client in current_clients}
+        cast(NamesField, self.fields["names"]).known_names = {client.name for client in current_clients}

@@ -38,7 +38,7 @@ def create_document_correction(request: Request, id: str, body: Correction) -> d
     person = rest_api.require_person(request)
     permissions.may_edit(person, request.organisation).raise_if_denied()
     document = rest_api.get_or_404(Document, request, pk=id)
-    return serialize_document(document_import.correct(document, by=person, line=body.line, wish=body.wish))
+    return serialize_document(document_import.correct(document, by=person, line=body.line, correction=body.wish))
 
 
 def serialize_document(document: Document) -> dict[str, Any]:

@@ -157,13 +157,13 @@ def create_publication(request: Request, slug: str, number: str, body: Publicati
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     body = body or Publication()
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     revision = lifecycle.publish(
         get_revision_or_404(request, slug, number),
-        by=by,
-        comment=body.comment or f"Published by a program of {by.name}, without a comment.",
+        by=actor,
+        comment=body.comment or f"Published by a program of {actor.name}, without a comment.",
         edits=body.edits,
-        said=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
+        justifications=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
     if approval_request := review.get_open_requests(revision).first():
         return Status(202, {**serialize_revision(revision), "approval": str(approval_request.pk)})
@@ -175,9 +175,9 @@ def create_publication(request: Request, slug: str, number: str, body: Publicati
 def create_retirement(request: Request, slug: str, body: Retirement) -> Any:
     """Runs in progress are unaffected and its revisions are kept. Returns 409 if it is already retired."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     return Status(
-        201, serialize_playbook(upkeep.retire(_get_playbook_or_404(request, slug), by=by, reason=body.reason))
+        201, serialize_playbook(upkeep.retire(_get_playbook_or_404(request, slug), by=actor, reason=body.reason))
     )
 
 

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class ProviderAction:
-    """One provider's implementation of an action. `previews_loss` is True if it reports what would be lost."""
+    """One provider's implementation of an action. `tells_loss` is True if it reports what would be lost."""
 
     provider: str
     name: str
@@ -37,8 +37,8 @@ class ProviderCheck:
 class OrganisationContext:
     """Facts about the organisation that the linter needs. None means unknown, and produces no findings.
 
-    `role_holders` are the active people in each role, and `role_permissions` each role's permissions in any scope.
-    `playbooks` maps every slug to its definition, or to None if the playbook is unavailable. `stale_reasons` explain
+    `holders` are the active people in each role, and `rights` each role's permissions in any scope.
+    `playbooks` maps every slug to its definition, or to None if the playbook is unavailable. `stale` explains
     why this playbook may be out of date, if it is the published revision.
     """
 

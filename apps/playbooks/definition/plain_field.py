@@ -22,17 +22,17 @@ class PlainField:
     member of the enum of `default`).
 
     `label` and `hint` appear on the editor page named by `page`. If `page` is empty, the editor places the field
-    explicitly because its position matters. `change_label` starts the sentence that describes a change to it.
+    explicitly because its position matters. `changed` starts the sentence that describes a change to it.
     """
 
     kind: str
-    usual: Any
+    default: Any
     label: str
     hint: str = ""
     page: str = ""
     changed: str = ""
-    least: int = 0
-    most: int = 0
+    minimum: int = 0
+    maximum: int = 0
 
     @property
     def is_list(self) -> bool:
@@ -67,7 +67,7 @@ def slug_list_field(label: str, hint: str = "", **options: Any) -> Any:
 
 def integer_field(label: str, hint: str = "", *, maximum: int, minimum: int = 1, **options: Any) -> Any:
     """Declare an optional integer field."""
-    return _to_dataclass_field(PlainField("whole", None, label, hint, least=minimum, most=maximum, **options))
+    return _to_dataclass_field(PlainField("whole", None, label, hint, minimum=minimum, maximum=maximum, **options))
 
 
 def boolean_field(label: str, hint: str = "", **options: Any) -> Any:
@@ -90,7 +90,7 @@ def get_declared_fields(dataclass_type: Any) -> Mapping[str, PlainField]:
 
 
 def _with_change_label(declaration: PlainField, name: str) -> PlainField:
-    """Return the declaration with a `change_label` derived from the field name, unless it has one."""
+    """Return the declaration with a `changed` derived from the field name, unless it has one."""
     readable_name = name.replace("_", " ")
     return replace(
         declaration,
@@ -99,4 +99,4 @@ def _with_change_label(declaration: PlainField, name: str) -> PlainField:
 
 
 def _to_dataclass_field(declaration: PlainField) -> Any:
-    return field(default=declaration.usual, metadata={METADATA_KEY: declaration})
+    return field(default=declaration.default, metadata={METADATA_KEY: declaration})

@@ -225,7 +225,7 @@ class Definition:
     """A complete playbook, with its fields in reading order.
 
     Simple fields are declared only here; see `plain_field.py`. `approvals_by_severity` holds only the severities that
-    differ from `approvals`. `places` holds the source position of each part, and is not part of the content.
+    differ from `approvals`. `source_map` holds the source position of each part, and is not part of the content.
     """
 
     version: int = 1
@@ -326,7 +326,7 @@ class Definition:
         page="afterwards",
         changed="Records to write",
     )
-    places: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
+    source_map: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
 
     @cached_property
     def required_roles(self) -> frozenset[str]:

@@ -47,19 +47,19 @@ class Paragraph:
 
 @dataclass(frozen=True)
 class Code:
-    """A fenced or indented code block. `lines` excludes the fences; `places` has all of its line numbers."""
+    """A fenced or indented code block. `lines` excludes the fences; `line_numbers` has all of its line numbers."""
 
     language: str
     lines: tuple[Line, ...]
-    places: tuple[int, ...]
+    line_numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True)
 class Table:
-    """A table whose first row is the header. `places` holds its line numbers."""
+    """A table whose first row is the header. `line_numbers` holds its line numbers."""
 
     rows: tuple[tuple[Line, ...], ...]
-    places: tuple[int, ...]
+    line_numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True)

@@ -80,7 +80,7 @@ RESTORE_SCRIPT = re.compile(
 class Command:
     """A simple command. `has_input` is true if a file or another program's data is its standard input."""
 
-    words: list[str] = field(default_factory=list)
+    argv: list[str] = field(default_factory=list)
     has_input: bool = False
 
 
@@ -95,13 +95,13 @@ def is_restore_command(line: str, *, has_input: bool = False, depth: int = 0) ->
     if RESTORE_STATEMENT.match(line):
         return True
     return depth <= MAX_NESTING and any(
-        _restores(command.words, command.has_input or has_input, depth) for command in _parse(line)
+        _restores(command.argv, command.has_input or has_input, depth) for command in _parse(line)
     )
 
 
 def is_read_only(line: str) -> bool:
     """Return whether a logical line consists only of comments and commands known to leave a database unchanged."""
-    return all(_only_reads(command.words) for command in _parse(PROMPT.sub("", line)))
+    return all(_only_reads(command.argv) for command in _parse(PROMPT.sub("", line)))
 
 
 def _parse(line: str) -> Iterator[Command]:
@@ -113,20 +113,20 @@ def _parse(line: str) -> Iterator[Command]:
             command.has_input |= redirection == "<" and word != "/dev/null"
             redirection = ""
         elif word:
-            command.words.append(QUOTED.sub(lambda quoted: quoted[2] or (quoted[1] or "").replace('\\"', '"'), word))
+            command.argv.append(QUOTED.sub(lambda quoted: quoted[2] or (quoted[1] or "").replace('\\"', '"'), word))
         elif operator and ("<" in operator or ">" in operator):
             redirection = "" if operator == "<<<" else operator
         elif operator:
             command.has_input |= redirection == "<"  # process substitution: psql < <(zcat dump.gz)
-            if command.words:
+            if command.argv:
                 yield command
-            is_echo = command.words[:1] in (["echo"], ["printf"], ["yes"])
-            is_literal = is_echo and not any(map(RESTORE_STATEMENT.search, command.words))
+            is_echo = command.argv[:1] in (["echo"], ["printf"], ["yes"])
+            is_literal = is_echo and not any(map(RESTORE_STATEMENT.search, command.argv))
             if operator == ")":  # the rest may still be arguments: kubectl exec $(...) -- psql
                 command, redirection = Command(["sh"]), ""
             else:
                 command, redirection = Command(has_input=operator in {"|", "|&"} and not is_literal), ""
-    if command.words:
+    if command.argv:
         yield command
 
 
@@ -134,13 +134,13 @@ def _program(word: str) -> str:
     return re.split(r"[/\\]", word)[-1].lower().removesuffix(".exe")
 
 
-def _restores(words: Sequence[str], has_input: bool, depth: int) -> bool:
+def _restores(argv: Sequence[str], has_input: bool, depth: int) -> bool:
     """Try each word as the program, so that the options of wrappers need not be known."""
-    for index, word in enumerate(words):
+    for index, word in enumerate(argv):
         program = _program(word)
-        if program in DUMP_TOOLS or (program in READERS | FILE_TOOLS and index <= (words[0] == "sudo")):
+        if program in DUMP_TOOLS or (program in READERS | FILE_TOOLS and index <= (argv[0] == "sudo")):
             return False
-        if _program_restores(program, words[index + 1 : index + 1 + MAX_ARGUMENTS], has_input):
+        if _program_restores(program, argv[index + 1 : index + 1 + MAX_ARGUMENTS], has_input):
             return True
         if program in RESTORE_TOOLS:
             return False
@@ -168,14 +168,14 @@ def _program_restores(program: str, arguments: Sequence[str], has_input: bool) -
     return program in RESTORE_TOOLS
 
 
-def _only_reads(words: Sequence[str]) -> bool:
-    if _program(words[0]) in (READERS | COMPRESSORS) - {"echo", "printf"}:  # echo may feed a client
+def _only_reads(argv: Sequence[str]) -> bool:
+    if _program(argv[0]) in (READERS | COMPRESSORS) - {"echo", "printf"}:  # echo may feed a client
         return True
-    is_wrapped = words[0] in {"sudo", "ssh"} or "=" in words[0] or "exec" in words
-    for index, word in enumerate(words if is_wrapped else words[:1]):
+    is_wrapped = argv[0] in {"sudo", "ssh"} or "=" in argv[0] or "exec" in argv
+    for index, word in enumerate(argv if is_wrapped else argv[:1]):
         program = _program(word)
         if program in DUMP_TOOLS | FILE_TOOLS:
             return program in DUMP_TOOLS
         if program in RESTORE_TOOLS:
-            return not _program_restores(program, words[index + 1 :], has_input=False)
+            return not _program_restores(program, argv[index + 1 :], has_input=False)
     return False

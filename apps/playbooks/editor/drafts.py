@@ -106,7 +106,7 @@ def save_and_publish(
     revision = save(playbook, by=by, content=content, number=number, edits=edits)
     try:
         with transaction.atomic():
-            return lifecycle.publish(revision, by=by, comment=comment, said=Justifications())
+            return lifecycle.publish(revision, by=by, comment=comment, justifications=Justifications())
     except JustificationsMissingError:
         return revision
 

@@ -34,7 +34,7 @@ class FieldSpec:
     - `choices` (multi-select), `lines` (one string per line), `roles`, `conditions`
     - `group` and `rows` (of `fields`), `named` (rows keyed by name), `rule` (an approval rule), `free` (passed through)
 
-    `words` holds the options of a choice, and `least` and `most` the bounds. `short` names the member that may be
+    `options` lists the values of a choice, and `minimum` and `maximum` the bounds. `short` names the member that may be
     written alone in place of its whole row.
     """
 
@@ -42,10 +42,10 @@ class FieldSpec:
     kind: str
     title: str
     hint: str = ""
-    words: tuple[str, ...] = ()
-    usual: str = ""  # the option used when none is set
-    least: float | None = None
-    most: float | None = None
+    options: tuple[str, ...] = ()
+    default: str = ""  # the option used when none is set
+    minimum: float | None = None
+    maximum: float | None = None
     fields: tuple[FieldSpec, ...] = ()
     short: str = ""
 
@@ -73,7 +73,7 @@ def build_spec(path: str, schema: dict[str, Any]) -> FieldSpec:
     if name in KIND_BY_FIELD_NAME and schema.get("type") != "array":
         return FieldSpec(kind=KIND_BY_FIELD_NAME[name], **spec_kwargs)
     if "enum" in schema:
-        return FieldSpec(kind="choice", words=tuple(schema["enum"]), usual=schema.get("default", ""), **spec_kwargs)
+        return FieldSpec(kind="choice", options=tuple(schema["enum"]), default=schema.get("default", ""), **spec_kwargs)
     if schema.get("type") == "array":
         return _build_list_spec(path, schema["items"], spec_kwargs)
     if "additionalProperties" in schema and isinstance(schema["additionalProperties"], dict):
@@ -96,7 +96,7 @@ def _build_list_spec(path: str, items: dict[str, Any], spec_kwargs: dict[str, An
     if spec_kwargs["name"] in ROLE_LIST_FIELDS:
         return FieldSpec(kind="roles", **spec_kwargs)
     if "enum" in items:
-        return FieldSpec(kind="choices", words=tuple(items["enum"]), **spec_kwargs)
+        return FieldSpec(kind="choices", options=tuple(items["enum"]), **spec_kwargs)
     scalar_schema = next(
         (option for option in items.get("anyOf", ()) if "type" in option and "properties" not in option), None
     )
@@ -121,18 +121,18 @@ def _build_member_specs(path: str, schema: dict[str, Any]) -> tuple[FieldSpec, .
 def _build_scalar_spec(schema: dict[str, Any], spec_kwargs: dict[str, Any]) -> FieldSpec:
     json_type = schema.get("type", "string")
     if json_type in ("integer", "number"):
-        limits: dict[str, Any] = {"least": schema.get("minimum"), "most": schema.get("maximum")}
+        limits: dict[str, Any] = {"minimum": schema.get("minimum"), "maximum": schema.get("maximum")}
         return FieldSpec(kind="whole" if json_type == "integer" else "number", **limits, **spec_kwargs)
     if json_type == "boolean":
         return FieldSpec(kind="yes_no", **spec_kwargs)
     max_length = schema.get("maxLength", MAX_TEXT_LENGTH)
     is_single_line = max_length <= MAX_ITEM_LENGTH or "pattern" in schema
-    return FieldSpec(kind="line" if is_single_line else "text", most=max_length, **spec_kwargs)
+    return FieldSpec(kind="line" if is_single_line else "text", maximum=max_length, **spec_kwargs)
 
 
 def _build_line_spec(path: str) -> FieldSpec:
     title, hint = get_label_and_hint(path)
-    return FieldSpec(name=path.rpartition(".")[2], kind="line", title=title, hint=hint, most=MAX_NAME_LENGTH)
+    return FieldSpec(name=path.rpartition(".")[2], kind="line", title=title, hint=hint, maximum=MAX_NAME_LENGTH)
 
 
 EMPTY_VALUES: tuple[Any, ...] = (None, "", [], {})
@@ -219,7 +219,7 @@ def normalise_value(spec: FieldSpec, value: Any) -> Any:
         return [normalise_value(row_spec, row_value) for row_value in value] or None
     if isinstance(value, list) and spec.kind != "free":
         return [" ".join(str(element).split()) for element in value] or None
-    if (spec.kind == "choice" and value == spec.usual) or value is False:
+    if (spec.kind == "choice" and value == spec.default) or value is False:
         return None
     if spec.kind in ("line", "text", "role", "playbook", "question"):
         return str(value).replace("\r\n", "\n").strip() or None

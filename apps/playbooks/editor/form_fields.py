@@ -64,7 +64,7 @@ def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> for
 
 
 def _build_line_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    return forms.CharField(max_length=int(spec.most or 0) or None, **field_kwargs)
+    return forms.CharField(max_length=int(spec.maximum or 0) or None, **field_kwargs)
 
 
 def _build_text_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
@@ -74,7 +74,7 @@ def _build_text_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: 
 
 
 def _build_integer_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    limits = {"min_value": spec.least, "max_value": spec.most}
+    limits = {"min_value": spec.minimum, "max_value": spec.maximum}
     field_kwargs |= {name: int(limit) for name, limit in limits.items() if limit is not None}
     unit = spec.name.rpartition("_")[2]
     return (
@@ -90,15 +90,15 @@ def _build_lines_field(spec: FieldSpec, field_kwargs: dict[str, Any], available:
 
 
 def _build_choice_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
-    choices = [(option, get_choice_label(option)) for option in spec.words]
-    field_kwargs["initial"] = field_kwargs["initial"] or spec.usual
-    return forms.ChoiceField(choices=choices if spec.usual else [("", "Not said"), *choices], **field_kwargs)
+    choices = [(option, get_choice_label(option)) for option in spec.options]
+    field_kwargs["initial"] = field_kwargs["initial"] or spec.default
+    return forms.ChoiceField(choices=choices if spec.default else [("", "Not said"), *choices], **field_kwargs)
 
 
 def _build_multiple_choice_field(
     spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices
 ) -> forms.Field:
-    choices = [(option, get_choice_label(option)) for option in spec.words]
+    choices = [(option, get_choice_label(option)) for option in spec.options]
     return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
 
 
@@ -142,7 +142,7 @@ FIELD_BUILDERS: Mapping[str, Callable[..., forms.Field]] = {
     "text": _build_text_field,
     "whole": _build_integer_field,
     "number": lambda spec, field_kwargs, available: NumberField(
-        min_value=spec.least, max_value=spec.most, **field_kwargs
+        min_value=spec.minimum, max_value=spec.maximum, **field_kwargs
     ),
     "yes_no": lambda spec, field_kwargs, available: forms.BooleanField(**field_kwargs),
     "lines": _build_lines_field,

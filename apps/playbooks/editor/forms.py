@@ -81,7 +81,7 @@ class CorrectionForm(forms.Form):
     def get_correction(self) -> dict[str, Any]:
         """Return the line number and the chosen correction. The form must be valid."""
         line, _, choice = self.cleaned_data["wish"].partition(" ")
-        return {"line": int(line), "wish": choice}
+        return {"line": int(line), "correction": choice}
 
 
 class PublicationForm(forms.Form):

@@ -23,18 +23,18 @@ def compute_steps_digest(content: str) -> str:
     return hash_value(reader.parse_yaml(content).to_python()["steps"])
 
 
-def add(playbook: Playbook, step_type: str, *, by: Any, seen: str) -> int:
+def add(playbook: Playbook, step_type: str, *, by: Any, expected_digest: str) -> int:
     """Append a step of the given type (see `new_steps`) and return its position."""
     lines = step_order.render_step(build_new_step(step_type))
     return _apply_change(
         playbook,
         by=by,
-        expected_digest=seen,
+        expected_digest=expected_digest,
         change=lambda text: step_order.insert(text, _count_steps(text) + 1, lines),
     )
 
 
-def move(playbook: Playbook, position: int, destination: str, *, by: Any, seen: str) -> int:
+def move(playbook: Playbook, position: int, destination: str, *, by: Any, expected_digest: str) -> int:
     """Move a step `up`, `down` or to a numbered position, clamped to the list. Return its new position."""
     content, _ = drafts.get_editor_content(playbook)
     requested_position = (
@@ -48,14 +48,14 @@ def move(playbook: Playbook, position: int, destination: str, *, by: Any, seen: 
     _apply_change(
         playbook,
         by=by,
-        expected_digest=seen,
+        expected_digest=expected_digest,
         position=position,
         change=lambda text: step_order.move(text, position, new_position),
     )
     return new_position
 
 
-def duplicate(playbook: Playbook, position: int, *, by: Any, seen: str) -> int:
+def duplicate(playbook: Playbook, position: int, *, by: Any, expected_digest: str) -> int:
     """Insert a copy of a step after it, with a unique name. Return the copy's position."""
 
     def change(text: str) -> str:
@@ -65,11 +65,11 @@ def duplicate(playbook: Playbook, position: int, *, by: Any, seen: str) -> int:
             name, number = f"{names[position - 1]}, again {number}", number + 1
         return update_step(step_order.duplicate(text, position), position + 1, {"name": name})
 
-    _apply_change(playbook, by=by, expected_digest=seen, position=position, change=change)
+    _apply_change(playbook, by=by, expected_digest=expected_digest, position=position, change=change)
     return position + 1
 
 
-def remove(playbook: Playbook, position: int, *, by: Any, seen: str) -> str:
+def remove(playbook: Playbook, position: int, *, by: Any, expected_digest: str) -> str:
     """Remove a step and return its YAML lines for `restore`. Raises `ApplicationError` for the only step."""
     content, _ = drafts.get_editor_content(playbook)
     if _count_steps(content) < 2:
@@ -81,7 +81,7 @@ def remove(playbook: Playbook, position: int, *, by: Any, seen: str) -> str:
         removed.append(lines)
         return new_text
 
-    _apply_change(playbook, by=by, expected_digest=seen, position=position, change=change)
+    _apply_change(playbook, by=by, expected_digest=expected_digest, position=position, change=change)
     return removed[0]
 
 

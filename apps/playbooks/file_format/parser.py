@@ -23,9 +23,9 @@ PLAIN_FIELD_READERS: Mapping[str, Callable[[FieldReader, str, PlainField], Any]]
     "texts": lambda fields, name, spec: fields.read_texts(name),
     "slug": lambda fields, name, spec: fields.read_slug(name),
     "slugs": lambda fields, name, spec: fields.read_slugs(name),
-    "whole": lambda fields, name, spec: fields.read_integer(name, spec.least, spec.most),
+    "whole": lambda fields, name, spec: fields.read_integer(name, spec.minimum, spec.maximum),
     "yes_no": lambda fields, name, spec: fields.read_boolean(name),
-    "choice": lambda fields, name, spec: fields.read_choice(name, type(spec.usual), spec.usual),
+    "choice": lambda fields, name, spec: fields.read_choice(name, type(spec.default), spec.default),
 }
 
 
@@ -87,7 +87,7 @@ def _parse_definition(root: Node) -> Definition:
         messages=parse_people.parse_messages(fields),
         checklists=parse_people.parse_checklists(fields, used_ids),
         verification=parse_people.parse_verification(fields, used_ids),
-        places=build_source_map(root),
+        source_map=build_source_map(root),
     )
     fields.finish()
     if context.problems:

@@ -49,9 +49,9 @@ PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], Schema]] = {
     "texts": lambda spec: _array_schema(TEXT_SCHEMA),
     "slug": lambda spec: SLUG_SCHEMA,
     "slugs": lambda spec: _array_schema(SLUG_SCHEMA),
-    "whole": lambda spec: _integer_schema(spec.least, spec.most),
+    "whole": lambda spec: _integer_schema(spec.minimum, spec.maximum),
     "yes_no": lambda spec: {"type": "boolean"},
-    "choice": lambda spec: _enum_schema(type(spec.usual), spec.usual),
+    "choice": lambda spec: _enum_schema(type(spec.default), spec.default),
 }
 
 

@@ -54,7 +54,7 @@ def to_yaml(definition: Definition) -> str:
 def to_document(definition: Definition) -> Document:
     """Return the playbook as dicts, lists and scalars, omitting default values."""
     plain_values = {
-        name: _omit_default(getattr(definition, name), plain_field.usual)
+        name: _omit_default(getattr(definition, name), plain_field.default)
         for name, plain_field in playbook.get_plain_fields().items()
     }
     return playbook.order_by_field(_omit_empty(plain_values | _serialize_special_fields(definition)))

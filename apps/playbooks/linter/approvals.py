@@ -123,7 +123,7 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
         step_match = STEP_PATH_RE.match(path)
         approved_part = replace(definition, steps=(definition.steps[int(step_match[1])],)) if step_match else definition
         situation = Situation(
-            "rollback.start", places=(ANY_PRODUCTION_SCOPE,), impacts=get_playbook_impacts(approved_part, catalogue)
+            "rollback.start", scopes=(ANY_PRODUCTION_SCOPE,), impacts=get_playbook_impacts(approved_part, catalogue)
         )
         required_permission = situation.elevated_permission or APPROVE
         for roles in expand_slots(build_rule(rule, "").demand):

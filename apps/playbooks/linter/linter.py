@@ -116,7 +116,7 @@ def build_report(definition: Definition, catalogue: Catalogue) -> LintReport:
         passed_count += not violations
         findings.extend(violations)
     serialized = to_document(definition) if findings else {}
-    findings = [finding.with_location(definition.places, serialized) for finding in findings]
+    findings = [finding.with_location(definition.source_map, serialized) for finding in findings]
     findings.sort(key=lambda finding: (finding.level != ERROR, finding.line or 0, finding.column or 0))
     return LintReport(tuple(findings), passed_count)
 

@@ -64,7 +64,7 @@ def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Ite
         ]
         if window is None or not numeric_checks:
             continue
-        finest = min(numeric_checks, key=lambda question: question.check.resolution_seconds)
+        finest = min(numeric_checks, key=lambda candidate: candidate.check.resolution_seconds)
         resolution_minutes = finest.check.resolution_seconds / 60
         if window < resolution_minutes:
             message = (

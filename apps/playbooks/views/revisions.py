@@ -40,7 +40,7 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
     publish_kwargs = {
         "comment": form.cleaned_data["comment"],
         "edits": form.cleaned_data["edits"],
-        "said": form.get_reasons(),
+        "justifications": form.get_reasons(),
     }
     try:
         published = lifecycle.publish(revision, by=request.person, **publish_kwargs)

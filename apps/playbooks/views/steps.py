@@ -115,7 +115,7 @@ def restore_step(request: Request, slug: str) -> HttpResponse:
     """Restore the most recently removed step."""
     removed = request.session.get("removed_step") or {}
 
-    def restore(playbook: Playbook, *, by: Any, seen: str) -> int:
+    def restore(playbook: Playbook, *, by: Any, expected_digest: str) -> int:
         if removed.get("playbook") != slug:
             raise ApplicationError("No step of this playbook was removed lately, so there is none to put back.")
         position = step_actions.restore(playbook, removed["at"], removed["lines"], by=by)
@@ -129,7 +129,7 @@ def _run_step_action(request: Request, slug: str, action: Callable[..., int], pr
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
     try:
-        position = action(playbook, by=request.person, seen=request.POST.get("seen", ""))
+        position = action(playbook, by=request.person, expected_digest=request.POST.get("seen", ""))
     except ApplicationError as error:
         if error.status in (403, 404):
             raise

@@ -132,8 +132,8 @@ def list_connections(request: Request, listing: Query[rest_api.Listing]) -> dict
 def create_connection(request: Request, body: NewConnection) -> Status:
     """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.get_actor(request)
-    connection = lifecycle.connect(request.organisation, by=by, **body.model_dump())
+    actor = rest_api.get_actor(request)
+    connection = lifecycle.connect(request.organisation, by=actor, **body.model_dump())
     return Status(201, connection_as_json(connection))
 
 
@@ -190,8 +190,8 @@ def create_credentials(request: Request, id: str, body: NewCredentials) -> Statu
     """Requires the `admin` scope. Earlier findings no longer apply, so check the connection again."""
     rest_api.require_scope(request, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
-    by = rest_api.get_actor(request)
-    updated_connection = lifecycle.replace_credentials(connection, by=by, credentials=body.credentials)
+    actor = rest_api.get_actor(request)
+    updated_connection = lifecycle.replace_credentials(connection, by=actor, credentials=body.credentials)
     return Status(201, connection_as_json(updated_connection))
 
 

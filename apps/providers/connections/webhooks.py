@@ -34,7 +34,7 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 logger = logging.getLogger(__name__)
 
-# Arguments: connection, delivery (its ID), event (its type) and told (the payload). Sent once per delivery, inside the
+# Arguments: connection, delivery (its ID), event (its type) and payload. Sent once per delivery, inside the
 # transaction that records it. Receivers must be fast, because some senders time out after three seconds. A receiver may
 # return a string to use as the reply, for senders that show replies to users.
 hook_received = Signal()
@@ -201,7 +201,7 @@ def _process_delivery(
         delivery=delivery_id,
     )
     receiver_results = hook_received.send(
-        Connection, connection=connection, delivery=delivery_id, event=event, told=payload
+        Connection, connection=connection, delivery=delivery_id, event=event, payload=payload
     )
     replies = [reply for _, reply in receiver_results if isinstance(reply, str)]
     return DeliveryResult(is_new=True, reply=replies[0] if replies else scheme.reply(payload))

@@ -105,7 +105,7 @@ def advance_clock(app: "SimulatorApp", request: Request) -> Any:
 def list_faults(app: "SimulatorApp", request: Request) -> Any:
     """Return the fault rules with their counters."""
     mark = request.query_param("mark")
-    return [fault.shown() for fault in app.faults.rules if mark in fault.mark]
+    return [fault.as_json() for fault in app.faults.rules if mark in fault.mark]
 
 
 @ROUTES.add("POST", "/faults")
@@ -114,14 +114,14 @@ def add_faults(app: "SimulatorApp", request: Request) -> Any:
     body = request.json_object()
     for rule in body.get("faults", [body]):
         app.faults.add(rule)
-    return [fault.shown() for fault in app.faults.rules]
+    return [fault.as_json() for fault in app.faults.rules]
 
 
 @ROUTES.add("DELETE", "/faults")
 def clear_faults(app: "SimulatorApp", request: Request) -> Any:
     """Remove all fault rules, or only those matching `mark`, which are then returned with their counters."""
     mark = request.query_param("mark")
-    removed_rules = [fault.shown() for fault in app.faults.rules if mark in fault.mark]
+    removed_rules = [fault.as_json() for fault in app.faults.rules if mark in fault.mark]
     app.faults.clear(mark)
     return removed_rules if mark else []
 
@@ -138,12 +138,12 @@ def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Any:
     return settings
 
 
-@ROUTES.add("POST", "/do/{slug}/{deed}")
-def run_control_action(app: "SimulatorApp", request: Request, slug: str, deed: str) -> Any:
+@ROUTES.add("POST", "/do/{slug}/{action}")
+def run_control_action(app: "SimulatorApp", request: Request, slug: str, action: str) -> Any:
     """Run a control action and persist the provider's state."""
     actions = app.world.simulators[slug].control_actions
-    if deed not in actions:
-        raise ValueError(f"{slug} knows no deed {deed!r}; it knows {sorted(actions)}.")
-    payload = actions[deed](app.world, request.json_object())
+    if action not in actions:
+        raise ValueError(f"{slug} knows no deed {action!r}; it knows {sorted(actions)}.")
+    payload = actions[action](app.world, request.json_object())
     app.world.save(slug)
     return payload

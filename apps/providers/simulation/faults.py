@@ -54,7 +54,7 @@ class Fault:
     past_since: float = 0.0
 
     @classmethod
-    def of(cls, rule: dict[str, Any]) -> "Fault":
+    def from_rule(cls, rule: dict[str, Any]) -> "Fault":
         """Parse a rule. Raises UnknownFaultError for an unknown kind or field."""
         unknown_fields = set(rule) - (
             {rule_field.name for rule_field in fields(cls)} - {"hits", "seen", "past", "past_since"}
@@ -67,7 +67,7 @@ class Fault:
             rule = {**rule, "retry_after": str(rule["retry_after"])}
         return cls(**rule)
 
-    def fits(self, slug: str, request: Request, mutates: bool) -> bool:
+    def matches(self, slug: str, request: Request, mutates: bool) -> bool:
         return (
             self.slug in ("", slug)
             and self.method in ("", request.method)
@@ -83,7 +83,7 @@ class Fault:
         path_and_auth = f"{request.original_path}\n{request.headers.get('authorization', '')}\n"
         return bool(re.search(self.mark, path_and_auth + request.body.decode("utf-8", "replace")))
 
-    def shown(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, Any]:
         """Serialize the rule and its counters for the control API."""
         return {rule_field.name: getattr(self, rule_field.name) for rule_field in fields(self)} | {
             "past": self.past is not None
@@ -98,7 +98,7 @@ class FaultInjector:
 
     def add(self, rule: dict[str, Any]) -> Fault:
         """Parse and append a rule."""
-        fault = Fault.of(rule)
+        fault = Fault.from_rule(rule)
         self.rules.append(fault)
         return fault
 
@@ -109,7 +109,7 @@ class FaultInjector:
     def consume_fault(self, slug: str, request: Request, mutates: bool) -> Fault | None:
         """Return the first rule that hits this request and count the hit, or None."""
         for fault in self.rules:
-            if fault.kind == "stale" or fault.hits >= fault.times or not fault.fits(slug, request, mutates):
+            if fault.kind == "stale" or fault.hits >= fault.times or not fault.matches(slug, request, mutates):
                 continue
             fault.seen += 1
             if fault.seen > fault.skip:

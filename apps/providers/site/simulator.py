@@ -100,72 +100,72 @@ def get_redirect_response(world: World, request: Request, current_visit: Visit) 
 
 
 @site_route("", "/", alias_index=0)
-def home(world: World, request: Request, seen: Visit) -> Response:
+def home(world: World, request: Request, site_visit: Visit) -> Response:
     """Render the home page: the served version and the state of the share links."""
-    return html_response(pages.render_home(world, seen))
+    return html_response(pages.render_home(world, site_visit))
 
 
 @site_route("/api/health", "/health", alias_index=2)
-def health(world: World, request: Request, seen: Visit) -> Response:
+def health(world: World, request: Request, site_visit: Visit) -> Response:
     """Return 200 while a good release is live, and 500 while a broken one is."""
-    release_fields = {"version": seen.version, "deployment": seen.deployment, "commit": seen.commit}
-    if seen.broken:
+    release_fields = {"version": site_visit.version, "deployment": site_visit.deployment, "commit": site_visit.commit}
+    if site_visit.broken:
         return json_response(500, {"status": "failing", "failing": ["share"], **release_fields})
     return json_response(200, {"status": "ok", **release_fields})
 
 
 @site_route("/maintenance.html", alias_index=0)
-def maintenance_page(world: World, request: Request, seen: Visit) -> Response:
+def maintenance_page(world: World, request: Request, site_visit: Visit) -> Response:
     return html_response("<h1>Back soon</h1><p>We are working on it.</p>")
 
 
 @site_route("/projects/{name}", alias_index=0)
-def get_project(world: World, request: Request, seen: Visit, name: str) -> Response:
-    return json_response(200, {"project": name, "milestones": 4, "version": seen.version})
+def get_project(world: World, request: Request, site_visit: Visit, name: str) -> Response:
+    return json_response(200, {"project": name, "milestones": 4, "version": site_visit.version})
 
 
 @site_route("/milestones/{name}", alias_index=0)
-def update_milestone(world: World, request: Request, seen: Visit, name: str) -> Response:
-    return json_response(200, {"milestone": name, "updated": True, "version": seen.version})
+def update_milestone(world: World, request: Request, site_visit: Visit, name: str) -> Response:
+    return json_response(200, {"milestone": name, "updated": True, "version": site_visit.version})
 
 
 @site_route("/assets/{name}/playback", alias_index=0)
-def get_asset_playback(world: World, request: Request, seen: Visit, name: str) -> Response:
-    return json_response(200, {"asset": name, "playback": "ready", "version": seen.version})
+def get_asset_playback(world: World, request: Request, site_visit: Visit, name: str) -> Response:
+    return json_response(200, {"asset": name, "playback": "ready", "version": site_visit.version})
 
 
 @site_route("/notifications/test", alias_index=2)
-def send_test_notification(world: World, request: Request, seen: Visit) -> Response:
-    return json_response(200, {"notification": "queued", "duplicates": 0, "version": seen.version})
+def send_test_notification(world: World, request: Request, site_visit: Visit) -> Response:
+    return json_response(200, {"notification": "queued", "duplicates": 0, "version": site_visit.version})
 
 
 @site_route("/share/errors", alias_index=1)
-def get_share_error_rate(world: World, request: Request, seen: Visit) -> Response:
+def get_share_error_rate(world: World, request: Request, site_visit: Visit) -> Response:
     """Return the error rate over a fixed sample of share links."""
-    failure_count = sum(not can_open_link(world, seen, f"{number:05d}") for number in range(ERROR_SAMPLE_SIZE))
+    failure_count = sum(not can_open_link(world, site_visit, f"{number:05d}") for number in range(ERROR_SAMPLE_SIZE))
     return json_response(
         200,
         {
             "opened": ERROR_SAMPLE_SIZE,
             "failed": failure_count,
             "error_rate": failure_count / ERROR_SAMPLE_SIZE,
-            "version": seen.version,
+            "version": site_visit.version,
         },
     )
 
 
 @site_route("/share/probe", alias_index=1)
-def probe_next_share_link(world: World, request: Request, seen: Visit) -> Response:
+def probe_next_share_link(world: World, request: Request, site_visit: Visit) -> Response:
     """Open the next link in rotation, so that a periodic probe samples the overall error rate."""
     state = world.state("site")
     state["probes"] += 1
-    return _build_share_response(world, request, seen, f"{state['probes'] % 1284:05d}")
+    return _build_share_response(world, request, site_visit, f"{state['probes'] % 1284:05d}")
 
 
 @site_route("/share/{link}", alias_index=1)
-def open_share_link(world: World, request: Request, seen: Visit, link: str) -> Response:
+def open_share_link(world: World, request: Request, site_visit: Visit, link: str) -> Response:
     """Serve a page that an agency has shared with its client."""
-    return _build_share_response(world, request, seen, link)
+    return _build_share_response(world, request, site_visit, link)
 
 
 def _build_share_response(world: World, request: Request, current_visit: Visit, link: str) -> Response:

@@ -35,17 +35,17 @@ class TriageForm(forms.Form):
         choices=[(UNKNOWN, "No"), ("yes", "Yes")],
     )
 
-    def __init__(self, params: Mapping[str, Any], *, matrix: Sequence[MatrixRow], known: Symptoms) -> None:
+    def __init__(self, params: Mapping[str, Any], *, matrix: Sequence[MatrixRow], defaults: Symptoms) -> None:
         percent_thresholds = get_percent_boundaries(matrix)
         fix_thresholds = sorted(
             {*DEFAULT_FIX_MINUTES, *(row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes)}
         )
-        self.defaults = known
+        self.defaults = defaults
         initial = {
-            "wrong": known.wrong or UNKNOWN,
-            "percent": _select_threshold(percent_thresholds, known.percent),
-            "fix": _select_threshold(fix_thresholds, known.fix_minutes),
-            "workaround": "yes" if known.workaround else UNKNOWN,
+            "wrong": defaults.wrong or UNKNOWN,
+            "percent": _select_threshold(percent_thresholds, defaults.percent),
+            "fix": _select_threshold(fix_thresholds, defaults.fix_minutes),
+            "workaround": "yes" if defaults.workaround else UNKNOWN,
         }
         super().__init__(params if "wrong" in params else None, initial=initial, auto_id="advice_%s")
         choices_by_field: dict[str, list[tuple[str, str]]] = {
@@ -101,7 +101,7 @@ class TriageForm(forms.Form):
 def get_declaration_context(organisation_id: UUID, params: Mapping[str, Any]) -> dict[str, Any]:
     """Return the context of `_judged.html` for an incident being declared: the form and the assessed severity."""
     matrix = get_decision_matrix(organisation_id)
-    form = TriageForm(params, matrix=matrix, known=Symptoms())
+    form = TriageForm(params, matrix=matrix, defaults=Symptoms())
     return {"form": form, "assessment": assess(matrix, form.answers) if form.is_bound else Assessment()}
 
 

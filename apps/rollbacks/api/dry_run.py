@@ -28,11 +28,13 @@ def get_trial(request: Request, slug: str, number: str, query: Query[TriedOn]) -
 
     Reads from providers; changes nothing.
     """
-    by = rest_api.require_person(request)
+    actor = rest_api.require_person(request)
     revision = get_revision_or_404(request, slug, number)
     incidents = Incident.objects.select_related("environment__service", "environment__live", "service")
     return _serialize_dry_run(
-        dry_run.simulate(revision, rest_api.resolve_reference(incidents, request, "incident", pk=query.incident), by=by)
+        dry_run.simulate(
+            revision, rest_api.resolve_reference(incidents, request, "incident", pk=query.incident), by=actor
+        )
     )
 
 

@@ -206,7 +206,7 @@ def _commit_intent(
     part: str,
     kind: str,
     call: ActionCall,
-    seen: Observation | None,
+    observation: Observation | None,
     observation_journal: Journal,
 ) -> Attempt:
     """Commit the attempt as an intent. A trigger (migration 0002) decides whether it may be sent."""
@@ -223,9 +223,9 @@ def _commit_intent(
         owner=leased_run.lease.owner,
         idempotency_key=build_idempotency_key(leased_run.rollback, position, part, kind),
         request_digest=hash_request(call),
-        baseline=dict(seen.identity) if seen else {},
-        evidence={"before": dict(seen.readings)}
-        if seen and leased_run.planned_steps[position].action.keeps_copy
+        baseline=dict(observation.identity) if observation else {},
+        evidence={"before": dict(observation.readings)}
+        if observation and leased_run.planned_steps[position].action.keeps_copy
         else {},
     )
 

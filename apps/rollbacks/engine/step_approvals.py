@@ -60,10 +60,14 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
         )
 
 
-def grant(question: Question, by: Any) -> None:
+def grant(approval_request: Question, by: Any) -> None:
     """Allow the step to start now that it is approved. Raises `ApplicationError` if the run has moved on."""
-    rollback, step = _lock_run_and_get_step(question)
-    if rollback.state in ENDING_RUN_STATES or step.state != StepState.PENDING or step.question_id != question.pk:
+    rollback, step = _lock_run_and_get_step(approval_request)
+    if (
+        rollback.state in ENDING_RUN_STATES
+        or step.state != StepState.PENDING
+        or step.question_id != approval_request.pk
+    ):
         raise ApplicationError(
             f"{rollback.reference} has gone on without this question. Nothing was changed; read it again.",
             state=rollback.state,
@@ -77,20 +81,20 @@ def grant(question: Question, by: Any) -> None:
         incident=rollback.incident_id,
         position=step.position,
         name=step.name,
-        question=str(question.pk),
+        question=str(approval_request.pk),
     )
     _wake_now(rollback)
 
 
-def reject(question: Question, by: Any) -> None:
+def reject(approval_request: Question, by: Any) -> None:
     """Stop before the step because an approver rejected it. An operator decides how to continue."""
-    note = question.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
-    _mark_not_approved(question, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
+    note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
+    _mark_not_approved(approval_request, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
 
 
-def expire(question: Question) -> None:
+def expire(approval_request: Question) -> None:
     """Stop before the step because its approval request expired."""
-    _mark_not_approved(question, SYSTEM, "Nobody decided in time.")
+    _mark_not_approved(approval_request, SYSTEM, "Nobody decided in time.")
 
 
 def stop_withdrawn_steps() -> int:
@@ -109,9 +113,9 @@ def stop_withdrawn_steps() -> int:
     return len(withdrawn_steps)
 
 
-def get_approval_facts(question: Question) -> list[Fact]:
+def get_approval_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to approvers: what the step does, what is done, and what each decision leads to."""
-    step = Step.objects.select_related("rollback__plan").get(pk=question.subject_id)
+    step = Step.objects.select_related("rollback__plan").get(pk=approval_request.subject_id)
     steps = list(step.rollback.steps.prefetch_related("attempts"))
     spec = load_planned_steps(step.rollback)[step.position].spec
     applied_range = format_ranges(summarise_effects(steps).applied)

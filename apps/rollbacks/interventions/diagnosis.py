@@ -145,8 +145,8 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     return _fetch_with_timeout(jobs, get_executor_name(planned_step.spec))
 
 
-def _convert_observation(rollback: Rollback, part: str, seen: Observation) -> Reading:
-    return _build_reading(timezone.now(), seen.seen, seen.summary, part, rollback, is_live=True)
+def _convert_observation(rollback: Rollback, part: str, observation: Observation) -> Reading:
+    return _build_reading(timezone.now(), observation.seen, observation.summary, part, rollback, is_live=True)
 
 
 def _convert_check_result(rollback: Rollback, check_result: CheckResult) -> Reading:

@@ -30,9 +30,11 @@ REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.nam
 STUCK_STATES = frozenset({StepState.UNKNOWN, StepState.FAILED})
 
 
-def skip(question: Question, by: Any) -> None:
+def skip(approval_request: Question, by: Any) -> None:
     """Skip the step once the request is approved."""
-    rollback, step, details = _lock_request_subject(question, STUCK_STATES | {StepState.PENDING, StepState.RUNNING})
+    rollback, step, details = _lock_request_subject(
+        approval_request, STUCK_STATES | {StepState.PENDING, StepState.RUNNING}
+    )
     require_skippable(rollback, step)
     reason = as_sentence(details["reason"])
     transition_step(step, StepState.SKIPPED, message=reason)
@@ -48,9 +50,9 @@ def skip(question: Question, by: Any) -> None:
     resume_run(rollback)
 
 
-def adopt(question: Question, by: Any) -> None:
+def adopt(approval_request: Question, by: Any) -> None:
     """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
-    rollback, step, details = _lock_request_subject(question, STUCK_STATES)
+    rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
     transition_step(step, StepState.SUCCEEDED, message=f"Taken as done on people's word: {attestation}")
     record_event(
@@ -66,9 +68,9 @@ def adopt(question: Question, by: Any) -> None:
     resume_run(rollback)
 
 
-def resend(question: Question, by: Any) -> None:
+def resend(approval_request: Question, by: Any) -> None:
     """Allow a new series of attempts for a step with an unverifiable effect. Two people have accepted the risk."""
-    rollback, step, details = _lock_request_subject(question, STUCK_STATES)
+    rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     reset_for_retry(step)
     record_event(
         events.RESEND_APPROVED,
@@ -81,17 +83,17 @@ def resend(question: Question, by: Any) -> None:
     resume_run(rollback)
 
 
-def get_approval_facts(question: Question) -> list[Fact]:
+def get_approval_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to approvers: the reason, the evidence and the provider's readings."""
-    details = _get_request_details(question)
-    step = Step.objects.select_related("rollback__environment").filter(pk=question.subject_id).first()
+    details = _get_request_details(approval_request)
+    step = Step.objects.select_related("rollback__environment").filter(pk=approval_request.subject_id).first()
     request_facts = [Fact("Why", as_sentence(details["reason"]))] if details.get("reason") else []
     if details.get("evidence"):
         request_facts.append(Fact("Evidence", as_sentence(details["evidence"])))
     request_facts += [Fact("The portal read then", line) for line in details.get("seen", [])]
     if step and step.message:
         request_facts.append(Fact("What stopped it", format_with_versions(step.message, step.rollback)))
-    return [*request_facts, Fact("What follows", CONSEQUENCE_MESSAGES[question.kind])]
+    return [*request_facts, Fact("What follows", CONSEQUENCE_MESSAGES[approval_request.kind])]
 
 
 CONSEQUENCE_MESSAGES = {

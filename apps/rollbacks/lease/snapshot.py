@@ -111,12 +111,12 @@ class AttemptSnapshot:
 class StepSnapshot:
     """The scheduler's view of a step.
 
-    - `parts` are applied one by one; `satisfied_parts` were already in the desired state.
+    - `parts` are applied one by one; those in `already` were already in the desired state.
     - `allowed_after` is the number of the latest attempt when an operator requested a retry.
     - A step that is not `interruptible` runs to completion at the provider.
     - `turns_on` and `turns_off` name the toggle that the step switches.
-    - A row count check has `needs_baseline` until rows are counted; `baseline_error` is why that failed.
-    - An optional step is not retried after `retry_deadline`.
+    - A row count check has `to_count` until rows are counted; `uncounted` is why that failed.
+    - An optional step is not retried after `tried_until`.
     - An accepted undo must be verified before `undo_until`.
     """
 

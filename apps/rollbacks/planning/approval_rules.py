@@ -80,7 +80,7 @@ def evaluate_for_run(
         kind=kind,
         severity=incident.severity,
         procedure=plan["playbook"]["slug"],
-        places=get_environment_scopes(rollback.environment, reaches_production="production" in plan),
+        scopes=get_environment_scopes(rollback.environment, reaches_production="production" in plan),
         impacts=incident.impacts | _get_plan_impacts(plan, position),
         right=permission_code,
     )
@@ -132,7 +132,7 @@ def _build_start_situation(
         kind="rollback.start",
         severity=incident.severity,
         procedure=definition.slug,
-        places=get_environment_scopes(incident.environment, reaches_production=in_production),
+        scopes=get_environment_scopes(incident.environment, reaches_production=in_production),
         impacts=incident.impacts
         | get_playbook_impacts(definition, get_installed_catalogue())
         | get_step_impacts([], losses),
@@ -210,7 +210,7 @@ def assign_step_approvers(
             kind=get_approval_kind(spec["kind"]),
             severity=incident.severity,
             procedure=definition.slug,
-            places=get_environment_scopes(environment, reaches_production=has_changing_step([spec], production_roles)),
+            scopes=get_environment_scopes(environment, reaches_production=has_changing_step([spec], production_roles)),
             impacts=incident.impacts | get_step_impacts([spec], list_step_losses(spec)),
         )
         policy_decision = evaluate_situation(organisation_id, situation, _get_step_rule(step, spec["position"]))

@@ -220,7 +220,7 @@ def _evaluate_start_policy(
         kind="rollback.start",
         severity=incident.severity,
         procedure=definition.slug,
-        places=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
+        scopes=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
         impacts=incident.impacts | get_step_impacts(steps, losses),
         changes_production=in_production and not proposal_input.automatic,  # automatic runs always need approval
     )

@@ -1,9 +1,9 @@
-"""Counts rows right before a run changes anything, so that missing ones can be found afterwards.
+"""Counts rows just before a run changes anything, so that lost rows can be detected afterwards.
 
-What the bad release itself has deleted shows only against the time before it: see `row_count_baselines`. Where nothing
-was counted then, the check says so, and nobody's work counts as done by it.
+Rows that the bad release deleted show only against an earlier count: see `row_count_baselines`. Without that baseline,
+the check reports the gap and completes no manual task.
 
-A database that cannot be counted does not hold up the run; a person compares the rows later.
+A database that cannot be counted does not block the run; an operator compares the rows later.
 """
 
 from __future__ import annotations

@@ -69,7 +69,9 @@ def create_choice(request: Request, incident: UUID) -> HttpResponse:
 
 
 def _build_form(incident: Incident, params: QueryDict) -> TriageForm:
-    return TriageForm(params, matrix=get_decision_matrix(incident.organisation_id), known=get_default_answers(incident))
+    return TriageForm(
+        params, matrix=get_decision_matrix(incident.organisation_id), defaults=get_default_answers(incident)
+    )
 
 
 def _build_context(request: Request, incident: Incident) -> dict[str, Any]:

@@ -39,7 +39,7 @@ class VerificationReport:
     faults: list[str] = field(default_factory=list)
     broken: list[str] = field(default_factory=list)  # ids of organisations with faults
 
-    def of(self, organisation: Any) -> dict[str, Any]:
+    def for_organisation(self, organisation: Any) -> dict[str, Any]:
         """Return what an organisation's members see: when the check ran and whether their log is intact."""
         return {"at": datetime.fromisoformat(self.at), "whole": str(organisation.pk) not in self.broken}
 

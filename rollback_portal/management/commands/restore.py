@@ -76,8 +76,8 @@ class Command(BaseCommand):
     def _confirm_overwrite(self, organisation_names: list[str], is_confirmed: bool) -> None:
         if is_confirmed:
             return
-        question = f"This replaces everything of {', '.join(organisation_names)}. Type yes to go on: "
-        if not ask_confirmation(question):
+        prompt_text = f"This replaces everything of {', '.join(organisation_names)}. Type yes to go on: "
+        if not ask_confirmation(prompt_text):
             raise CommandError("Nothing was changed.")
 
 

@@ -52,15 +52,14 @@ class HostedDeployments:
 
 @dataclass(frozen=True)
 class LiveRelease:
-    """Which deployment production serves: `reference` is empty while the addresses disagree or nothing is
-    known.
+    """The deployment that production serves. `reference` is empty if it is unknown or the domains differ.
 
-    `addresses` maps each production address to the deployment it points to; `source` says in words how it was
-    found. `shares` says in percent how the traffic is split while a new release gets only a part of it. `by_hand`:
-    people promote each release, none goes live automatically; None while a rollback or pause hides what is usual.
+    `addresses` maps each production domain to its deployment, and `source` describes how the release was determined.
+    `shares` is the traffic split, in percent, during a gradual rollout. `by_hand` is True if releases are promoted
+    manually, and None while a rollback or pause hides the normal setting.
 
     `moving_to` is the deployment that the host is configured to serve, while its rollout is incomplete.
-    `stuck_reason` says why that rollout has failed or stalled; it is empty for a healthy one.
+    `stuck_reason` explains why that rollout has failed or stalled; it is empty for a healthy one.
     """
 
     reference: str

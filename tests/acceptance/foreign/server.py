@@ -18,9 +18,9 @@ HANG_SECONDS = 60.0
 
 @dataclass
 class JournalEntry:
-    """A received request with its response status and effect. `at` is in Unix seconds."""
+    """A received request with its response status and effect. `received_at` is in Unix seconds."""
 
-    at: float
+    received_at: float
     method: str
     path: str
     query: dict[str, list[str]]
@@ -155,7 +155,7 @@ class FakeProvider:
             self.journal.append(entry)
             entry.fault = fault.kind if fault else ""
             fails_before_effect = fault and not fault.kind.endswith("_after")
-            response = self._known(entry) if not fails_before_effect else FakeResponse()
+            response = self._route_request(entry) if not fails_before_effect else FakeResponse()
         if fault is None:
             return _send_response(handler, entry, response)
         return self._misbehave(handler, entry, fault, response)
@@ -167,7 +167,7 @@ class FakeProvider:
             hold.arrived.set()
             hold.released.wait(HANG_SECONDS)
 
-    def _known(self, entry: JournalEntry) -> FakeResponse:
+    def _route_request(self, entry: JournalEntry) -> FakeResponse:
         return (
             FakeResponse(404, {"error": "outside of the prefix"}) if entry.path.startswith("!") else self.respond(entry)
         )

@@ -62,4 +62,4 @@ def _restart(injector: Injector, signum: signal.Signals, description: str) -> No
     injector.rig.databases.postgres.stop(signum)
     injector.rig.databases.postgres.start()
     injector.rig.databases.postgres.wait()
-    injector.tally.record_fault("F8", f"Postgres {description}", began=started_at, affected=leased_runs)
+    injector.tally.record_fault("F8", f"Postgres {description}", started_at=started_at, affected=leased_runs)

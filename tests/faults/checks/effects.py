@@ -116,8 +116,8 @@ def _get_done_time(evidence: Evidence, rollback: Rollback, step: Step) -> float 
     ]
     if commit_times:
         return min(commit_times)
-    ended = step.state in {"succeeded", "skipped"} or (step.state == "failed" and step.on_failure == "continue")
-    return step.finished_at if ended else None
+    is_done = step.state in {"succeeded", "skipped"} or (step.state == "failed" and step.on_failure == "continue")
+    return step.finished_at if is_done else None
 
 
 def v6_one_run_at_a_time(evidence: Evidence) -> Iterator[Violation]:
@@ -125,9 +125,9 @@ def v6_one_run_at_a_time(evidence: Evidence) -> Iterator[Violation]:
     spans: dict[str, dict[str, tuple[float, float]]] = {}
     for entry, _, rollback in evidence.sent:
         if entry.effects:
-            at = entry.effect_at or entry.received_at
-            first, last = spans.setdefault(rollback.environment, {}).get(rollback.id, (at, at))
-            spans[rollback.environment][rollback.id] = (min(first, at), max(last, at))
+            effect_time = entry.effect_at or entry.received_at
+            first, last = spans.setdefault(rollback.environment, {}).get(rollback.id, (effect_time, effect_time))
+            spans[rollback.environment][rollback.id] = (min(first, effect_time), max(last, effect_time))
     for environment, runs in spans.items():
         ordered = sorted(runs.items(), key=lambda run: run[1])
         for (earlier_run, (_, last)), (later_run, (first, _)) in pairwise(ordered):

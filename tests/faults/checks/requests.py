@@ -42,9 +42,9 @@ def v4_nothing_after_a_freeze(evidence: Evidence) -> Iterator[Violation]:
                 )
 
 
-def _find_active_freeze(evidence: Evidence, rollback: Rollback, at: float) -> Freeze | None:
+def _find_active_freeze(evidence: Evidence, rollback: Rollback, timestamp: float) -> Freeze | None:
     for freeze in evidence.freezes:
-        if freeze.covers(rollback) and freeze.frozen_at < at < (freeze.lifted_at or float("inf")):
+        if freeze.covers(rollback) and freeze.frozen_at < timestamp < (freeze.lifted_at or float("inf")):
             return freeze
     return None
 

@@ -31,8 +31,8 @@ def v17_its_people_first(evidence: Evidence) -> Iterator[Violation]:
                 )
 
 
-def _find_approval_problem(evidence: Evidence, rollback: Rollback, step: Step, at: float) -> str:
-    """Return why the step was not approved at time `at`, or an empty string."""
+def _find_approval_problem(evidence: Evidence, rollback: Rollback, step: Step, timestamp: float) -> str:
+    """Return why the step was not approved at time `timestamp`, or an empty string."""
     expected_hash = compute_step_hash(rollback, step.position)
     granted = [
         request for request in evidence.questions.values() if request.subject == step.id and request.state == "granted"
@@ -48,7 +48,11 @@ def _find_approval_problem(evidence: Evidence, rollback: Rollback, step: Step, a
         for event in evidence.events_of.get(rollback.id, [])
         if event.kind == STEP_APPROVED_EVENT and event.details.get("question") == granted[0].id
     ]
-    return "" if approval_times and min(approval_times) <= at + evidence.limits.slack else "its people agreed later."
+    return (
+        ""
+        if approval_times and min(approval_times) <= timestamp + evidence.limits.slack
+        else "its people agreed later."
+    )
 
 
 def compute_step_hash(rollback: Rollback, position: int) -> str:

@@ -12,6 +12,6 @@ def v16_only_current_code(evidence: Evidence) -> Iterator[Violation]:
     """V16: after a migration raises the schema epoch, older code acquires no new lease."""
     for rollback, snapshots in evidence.sightings_of.items():
         for before, after in pairwise(snapshots):
-            if before.wanted is not None and after.fence > before.fence and after.code < before.wanted:
-                message = f"Code of epoch {after.code} took it after the database was of epoch {before.wanted}."
+            if before.database_epoch is not None and after.fence > before.fence and after.code < before.database_epoch:
+                message = f"Code of epoch {after.code} took it after the database was of epoch {before.database_epoch}."
                 yield Violation("V16", rollback, message)

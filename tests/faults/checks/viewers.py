@@ -41,7 +41,7 @@ def _check_fragments(evidence: Evidence) -> Iterator[Violation]:
 def _check_order(session: ViewerSession) -> Iterator[Violation]:
     """Check that a viewer resuming after a disconnect receives no duplicate or reordered event."""
     previous_seq = 0
-    for received in session.shown:
+    for received in session.received_events:
         if received.seq <= previous_seq:
             message = f"Number {received.seq} came after {previous_seq}, over its line {received.connection}."
             yield Violation("V11", session.viewer, message)
@@ -51,7 +51,7 @@ def _check_order(session: ViewerSession) -> Iterator[Violation]:
 def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[Violation]:
     """Check that each received event is in the audit log and that no due event was missed."""
     events_by_seq = {event.seq: event for event in evidence.events if event.incident == session.incident}
-    for received in session.shown:
+    for received in session.received_events:
         event = events_by_seq.get(received.seq)
         if event is None or (event.kind, event.subject) != (received.kind, received.subject):
             message = (
@@ -59,7 +59,7 @@ def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[
                 f"and the record has {event and event.kind} there."
             )
             yield Violation("V11", session.viewer, message)
-    received_seqs = {received.seq for received in session.shown}
+    received_seqs = {received.seq for received in session.received_events}
     due = session.left_at - evidence.limits.shown_seconds
     last_seq = max(received_seqs, default=0)
     missing = sorted(

@@ -29,13 +29,13 @@ def document(rae) -> Document:
 
 
 def test_correction_reclassifies_line(rae, document):
-    document_import.correct(document, by=rae, line=7, wish="background")
+    document_import.correct(document, by=rae, line=7, correction="background")
     document.refresh_from_db()
     draft = Revision.objects.get(document=document, playbook__slug="shop-rollback")
     assert 'background: "- The shop sells bread."' in draft.content
     assert draft.edits == 1
     assert next(line["text"] for line in document.account["lines"] if line["line"] == 7).startswith("Background")
-    document_import.correct(document, by=rae, line=7, wish="part")
+    document_import.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "background" not in draft.content
     assert "{name: Open the shop, human: The shop sells bread.}" in draft.content
@@ -60,10 +60,10 @@ def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
 
 def test_toggling_procedure_heading_adds_or_removes_draft(rae, document):
     assert document_import.list_drafts(document)[0].playbook.slug == "shop-rollback"
-    document_import.correct(document, by=rae, line=9, wish="procedure")
+    document_import.correct(document, by=rae, line=9, correction="procedure")
     assert {revision.playbook.slug for revision in document_import.list_drafts(document)} >= {"shop-rollback-data"}
     assert len(document_import.list_drafts(document)) == 2
-    document_import.correct(document, by=rae, line=9, wish="step")
+    document_import.correct(document, by=rae, line=9, correction="step")
     assert [revision.playbook.slug for revision in document_import.list_drafts(document)] == ["shop-rollback"]
 
 
@@ -72,16 +72,16 @@ def test_correction_never_overwrites_editor_changes(rae, document):
     edited_text = draft.content.replace("Open the shop", "Open the shop and look")
     lifecycle.revise(draft, by=rae, content=edited_text, edits=draft.edits)
     with pytest.raises(ApplicationError, match="changed in the editor since"):
-        document_import.correct(document, by=rae, line=7, wish="out")
+        document_import.correct(document, by=rae, line=7, correction="out")
     draft.refresh_from_db()
     assert draft.content == edited_text
 
 
 def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, document):
     with pytest.raises(ForbiddenError):
-        document_import.correct(document, by=ivo, line=7, wish="out")
+        document_import.correct(document, by=ivo, line=7, correction="out")
     with pytest.raises(InvalidInputError, match="Nothing was changed"):
-        document_import.correct(document, by=rae, line=7, wish="hosting.destroy")
+        document_import.correct(document, by=rae, line=7, correction="hosting.destroy")
     for correction in ("", "7", "x step", "99999999 step", "7 step step"):
         assert (
             browser_for(rae).post(f"/playbooks/documents/{document.pk}/corrections/", {"wish": correction}).status_code
@@ -109,7 +109,7 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
 def test_last_step_cannot_be_removed(rae):
     document = document_import.create_from_upload(rae.organisation, by=rae, data=b"# Way back\n\n1. Go back\n")
     with pytest.raises(InvalidInputError, match="tells what to do"):
-        document_import.correct(document, by=rae, line=3, wish="out")
+        document_import.correct(document, by=rae, line=3, correction="out")
 
 
 def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
@@ -133,4 +133,4 @@ def test_legacy_import_is_viewable_but_rejects_corrections(rae, document):
     assert "An earlier version read this document" in html
     assert "Delete the keys of the cache" in html
     with pytest.raises(ApplicationError, match="Import it again"):
-        document_import.correct(document, by=rae, line=7, wish="out")
+        document_import.correct(document, by=rae, line=7, correction="out")

@@ -62,9 +62,9 @@ def argo(cluster: Cluster) -> str:
     """Argo CD's own kind of object, where it keeps them."""
     cluster.install_crd("applications", "Application")
     cluster.request("POST", "/api/v1/namespaces", {"metadata": {"name": "argocd"}})
-    words = "create role rollback-portal --namespace argocd --verb=get,patch --resource=applications.argoproj.io"
-    assert f"`kubectl {words}`" in README.read_text()
-    cluster.kubectl(*words.split())
+    command = "create role rollback-portal --namespace argocd --verb=get,patch --resource=applications.argoproj.io"
+    assert f"`kubectl {command}`" in README.read_text()
+    cluster.kubectl(*command.split())
     return APPLICATIONS
 
 
@@ -83,7 +83,7 @@ class Shop:
     namespace: str
     access: ConnectionConfig
     provider: Kubernetes
-    sending: AttemptContext
+    attempt_context: AttemptContext
     chart: str = ""
 
     def kubectl(self, *args: str, stdin: str = "") -> str:
@@ -133,11 +133,11 @@ class Shop:
     def apply(self, call: ActionCall) -> Outcome:
         """Apply the call, retrying while the provider asks. Like the engine, observe first and stop on drift."""
         while True:
-            outcome = self.provider.apply(self.access, call, self.sending)
+            outcome = self.provider.apply(self.access, call, self.attempt_context)
             if outcome.kind is not OutcomeKind.RETRY_LATER:
                 return outcome
             time.sleep(outcome.retry_after_seconds or 0)
-            observation = self.provider.observe(self.access, call, self.sending)
+            observation = self.provider.observe(self.access, call, self.attempt_context)
             assert observation.in_progress or observation.seen is ObservedState.DESIRED, observation
 
     def wait_for_verification(
@@ -146,7 +146,7 @@ class Shop:
         """Poll until verification has the given status, and return it."""
 
         def poll() -> Verification | None:
-            verification = self.provider.verify(self.access, call, self.sending)
+            verification = self.provider.verify(self.access, call, self.attempt_context)
             return verification if verification.proof is proof else None
 
         return eventually(poll, within=30, description=f"{proof} of {call.action}")
@@ -167,7 +167,7 @@ def build_workload(kind: str, image: str, replicas: int, name: str = "web", **sp
 
 
 @pytest.fixture
-def shop(cluster: Cluster, kubelet: Kubelet, allow_loopback: None, sending: AttemptContext) -> Shop:
+def shop(cluster: Cluster, kubelet: Kubelet, allow_loopback: None, attempt_context: AttemptContext) -> Shop:
     """An empty namespace."""
     namespace = f"shop-{next(NAMESPACE_COUNTER)}"
     cluster.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
@@ -178,4 +178,4 @@ def shop(cluster: Cluster, kubelet: Kubelet, allow_loopback: None, sending: Atte
         {"token": cluster.create_token(namespace), "certificate": cluster.authority},
         "Production",
     )
-    return Shop(cluster, kubelet, namespace, access, Kubernetes(), sending)
+    return Shop(cluster, kubelet, namespace, access, Kubernetes(), attempt_context)

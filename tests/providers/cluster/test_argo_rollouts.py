@@ -126,11 +126,11 @@ def test_a_canary_is_aborted_and_not_tried_again(shop: Shop, rollouts: None) -> 
     before = shop.provider.observe(shop.access, rollback)
     assert before.seen is ObservedState.OTHER
 
-    assert shop.provider.apply(shop.access, rollback, shop.sending).kind is OutcomeKind.RETRY_LATER
+    assert shop.provider.apply(shop.access, rollback, shop.attempt_context).kind is OutcomeKind.RETRY_LATER
     rollout = controller.get_rollout()
     assert rollout["status"]["abort"] is True
     assert rollout["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
-    assert shop.provider.verify(shop.access, rollback, shop.sending).proof is VerificationStatus.NOT_YET, (
+    assert shop.provider.verify(shop.access, rollback, shop.attempt_context).proof is VerificationStatus.NOT_YET, (
         "nobody has noticed it yet"
     )
     assert shop.provider.observe(shop.access, rollback).in_progress
@@ -159,7 +159,7 @@ def test_rollback_with_workload_ref_skips_canary_steps(shop: Shop, rollouts: Non
     controller.reconcile()
     assert shop.provider.live(shop.access).reference == "2"
     rollback = shop.plan_call("rollback", deployment="1")
-    assert shop.provider.apply(shop.access, rollback, shop.sending).kind is OutcomeKind.RETRY_LATER
+    assert shop.provider.apply(shop.access, rollback, shop.attempt_context).kind is OutcomeKind.RETRY_LATER
     deployment = shop.cluster.request("GET", shop.build_path(name="web"))
     assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
     controller.reconcile(share=20)
@@ -168,7 +168,7 @@ def test_rollback_with_workload_ref_skips_canary_steps(shop: Shop, rollouts: Non
     assert observation.summary.endswith("It goes there step by step.")
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
     assert controller.get_rollout()["status"]["promoteFull"] is True
-    verification = shop.provider.verify(shop.access, rollback, shop.sending)
+    verification = shop.provider.verify(shop.access, rollback, shop.attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
     assert "CanaryPauseStep" in verification.message
     controller.reconcile()
@@ -190,6 +190,6 @@ def test_pause_and_restart_use_rollout_spec_fields(shop: Shop, rollouts: None) -
     assert "annotations" not in rollout["spec"]["template"]["metadata"], (
         "the pods are replaced, and nothing is released"
     )
-    assert shop.provider.verify(shop.access, restart, shop.sending).proof is VerificationStatus.NOT_YET
+    assert shop.provider.verify(shop.access, restart, shop.attempt_context).proof is VerificationStatus.NOT_YET
     controller.reconcile()
     shop.wait_for_verification(restart)

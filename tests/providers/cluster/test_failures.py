@@ -42,7 +42,7 @@ def test_image_pull_failure_is_reported_and_can_be_rolled_back(shop: Shop, kind:
     promote = shop.plan_call("promote", deployment="2")
 
     def get_pull_error() -> str:
-        verification = shop.provider.verify(shop.access, promote, shop.sending)
+        verification = shop.provider.verify(shop.access, promote, shop.attempt_context)
         assert verification.proof is VerificationStatus.NOT_YET
         return verification.message if "ImagePullBackOff" in verification.message else ""
 
@@ -62,7 +62,7 @@ def test_quota_and_admission_policy_errors_are_quoted(shop: Shop) -> None:
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
 
     def get_quota_error() -> str:
-        verification = shop.provider.verify(shop.access, rollback, shop.sending)
+        verification = shop.provider.verify(shop.access, rollback, shop.attempt_context)
         return verification.message if "exceeded quota: small" in verification.message else ""
 
     assert eventually(get_quota_error, within=30, description="the quota").startswith("0 of 1 pods run revision 1")
@@ -103,8 +103,8 @@ def test_unreachable_cluster_is_never_reported_healthy(shop: Shop) -> None:
     rollback = shop.plan_call("rollback", deployment="1")
     unreachable = replace(shop.access, base_url=f"https://127.0.0.1:{find_free_port()}")
     assert shop.provider.observe(unreachable, rollback).seen is ObservedState.UNREADABLE
-    assert shop.provider.apply(unreachable, rollback, shop.sending).kind is OutcomeKind.NOT_SENT
-    assert shop.provider.verify(unreachable, rollback, shop.sending).proof is VerificationStatus.NOT_YET
+    assert shop.provider.apply(unreachable, rollback, shop.attempt_context).kind is OutcomeKind.NOT_SENT
+    assert shop.provider.verify(unreachable, rollback, shop.attempt_context).proof is VerificationStatus.NOT_YET
     with pytest.raises(ProviderError, match="could not be reached"):
         shop.provider.live(unreachable)
 

@@ -57,7 +57,10 @@ def connect(stage: Scenario, shop: Shop, serve: Serve) -> Deployment:
 
     def report_version(request: RawRequest, connection: socket.socket) -> None:
         reference = shop.provider.live(shop.access).reference
-        versions = {each.reference: each.version for each in shop.provider.deployments(shop.access).deployments}
+        versions = {
+            deployment.reference: deployment.version
+            for deployment in shop.provider.deployments(shop.access).deployments
+        }
         respond_with(200, {"version": versions[reference]})(request, connection)
 
     connection = ConnectionFactory(

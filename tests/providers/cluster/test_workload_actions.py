@@ -24,10 +24,10 @@ def test_a_workload_is_scaled_and_scaled_back(shop: Shop) -> None:
 def test_restarted_pods_run_the_same_release(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     restart = ActionCall("restart", {})
-    assert shop.provider.observe(shop.access, restart, shop.sending).seen is ObservedState.OTHER
+    assert shop.provider.observe(shop.access, restart, shop.attempt_context).seen is ObservedState.OTHER
     assert shop.apply(restart).kind is OutcomeKind.SUCCEEDED
     shop.wait_for_verification(restart)
-    assert shop.provider.observe(shop.access, restart, shop.sending).seen is ObservedState.DESIRED
+    assert shop.provider.observe(shop.access, restart, shop.attempt_context).seen is ObservedState.DESIRED
     assert shop.provider.live(shop.access).reference == "2"
     deployments = shop.provider.deployments(shop.access).deployments
     assert [(deployment.reference, deployment.version, deployment.aliases) for deployment in deployments] == [

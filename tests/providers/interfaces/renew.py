@@ -135,14 +135,14 @@ def _exercise_adapter(slug: str, simulators: Simulators) -> list[Exchange]:
         description = simulators.describe()[slug]
         credentials = {**description["credentials"], **case.credentials}
         access = ConnectionConfig(simulators.get_url(slug), description["settings"], credentials)
-        for name, params in getattr(case, "deeds", ()):
+        for name, params in getattr(case, "setup_actions", ()):
             simulators.run_action(slug, name, **params)
         attempt = AttemptContext(
             "idem-1", "attempt-1", "rp-marker-1", "Because of INC-1", baseline_readings={}, run=getattr(case, "run", "")
         )
         with record_exchanges(exchanges):
             adapter.check(access)
-            if hasattr(case, "deeds"):
+            if hasattr(case, "setup_actions"):
                 adapter.observe(access, case.call, attempt)
                 adapter.apply(access, case.call, attempt)
                 simulators.advance(max(case.waits, 1))

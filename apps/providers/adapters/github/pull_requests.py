@@ -147,16 +147,16 @@ def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: Attempt
 
 
 def _verify_merged(
-    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
     """Verify the merge. A pull request removed from the merge queue is a permanent failure."""
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary)
-    if REMOVED_FROM_QUEUE in seen.readings:
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary)
+    if REMOVED_FROM_QUEUE in observation.readings:
         return Verification(
-            VerificationStatus.VIOLATED, f"{seen.summary} It is not merged. Look at the checks it failed there."
+            VerificationStatus.VIOLATED, f"{observation.summary} It is not merged. Look at the checks it failed there."
         )
-    return Verification(VerificationStatus.NOT_YET, seen.summary)
+    return Verification(VerificationStatus.NOT_YET, observation.summary)
 
 
 def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

@@ -98,14 +98,16 @@ def classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Resp
     return outcomes.confirmed(response, message, evidence={"run": run_id}, html_url=dig(response.json(), "html_url"))
 
 
-def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation) -> Verification:
+def verify(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
     """Verify the run. Any conclusion other than success is a permanent failure."""
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary, (("done", seen.summary),))
-    if seen.seen is ObservedState.OTHER and (conclusion := seen.readings.get("conclusion")):
-        message = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+    if observation.seen is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
+        message = f"{observation.summary} Its log says why: {observation.readings.get('page')}"
         return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
-    return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[Any]:

@@ -143,15 +143,15 @@ def _observe_rollback(access: ConnectionConfig, call: ActionCall, attempt: Attem
 
 
 def _verify_rollback(
-    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
     """Verify the rollback. A deployment that failed after the baseline is a permanent failure."""
     baseline_failure = (attempt.baseline_readings or {}).get("failed")
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary)
-    if seen.readings.get("failed") not in (None, baseline_failure):
-        return Verification(VerificationStatus.VIOLATED, f"{seen.summary} The log of its job says why.")
-    return Verification(VerificationStatus.NOT_YET, seen.summary)
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary)
+    if observation.readings.get("failed") not in (None, baseline_failure):
+        return Verification(VerificationStatus.VIOLATED, f"{observation.summary} The log of its job says why.")
+    return Verification(VerificationStatus.NOT_YET, observation.summary)
 
 
 def _roll_back(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

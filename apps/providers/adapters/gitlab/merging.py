@@ -68,15 +68,17 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     return Observation(ObservedState.OTHER, f"The merge request !{number} ({title}) is open.", identity)
 
 
-def _verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation) -> Verification:
+def _verify(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
     """Verify the merge. A merge error or failed pipeline is a violation, because GitLab will not retry it."""
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary)
-    if MERGE_FAILURE_KEY in seen.readings:
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary)
+    if MERGE_FAILURE_KEY in observation.readings:
         return Verification(
-            VerificationStatus.VIOLATED, f"{seen.summary} It is not merged. Look at the checks it failed."
+            VerificationStatus.VIOLATED, f"{observation.summary} It is not merged. Look at the checks it failed."
         )
-    return Verification(VerificationStatus.NOT_YET, seen.summary)
+    return Verification(VerificationStatus.NOT_YET, observation.summary)
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

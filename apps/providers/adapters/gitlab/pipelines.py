@@ -53,14 +53,16 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     )
 
 
-def _verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation) -> Verification:
+def _verify(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
     """Verify that the pipeline succeeded. A failed pipeline is a permanent failure."""
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary, (("done", seen.summary),))
-    if seen.seen is ObservedState.OTHER and (conclusion := seen.readings.get("conclusion")):
-        message = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+    if observation.seen is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
+        message = f"{observation.summary} Its log says why: {observation.readings.get('page')}"
         return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
-    return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

@@ -107,11 +107,11 @@ def _observe_release(
     runs = get_running_image(access, ref, deployed) if deployed else ""
     changed = f" But {deployed.workload} runs {runs}." if deployed and runs and runs != deployed.image else ""
     unfinished = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
-    what = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
+    revision_text = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
     reached = deployed is not None and deployed.fingerprint == target.fingerprint and not changed and not unfinished
     return Observation(
         ObservedState.DESIRED if reached else ObservedState.OTHER,
-        f"Helm has deployed {what} of {ref.name}.{changed}{unfinished}",
+        f"Helm has deployed {revision_text} of {ref.name}.{changed}{unfinished}",
         {"template": deployed.fingerprint if deployed else ""},
         {"revision": get_stable_reference(deployed, history) if deployed else ""},
         datetime.now(UTC),

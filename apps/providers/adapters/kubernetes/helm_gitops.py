@@ -145,12 +145,12 @@ def find_controllers(
 ) -> Controllers:
     """Find the controllers from the labels of a release's live workloads and manifest objects. Raises ProviderError."""
     controllers, live_workloads = Controllers(access, suspending), []
-    for place in dict.fromkeys(manifests.get_workload_refs(objects, release)):
+    for workload_ref in dict.fromkeys(manifests.get_workload_refs(objects, release)):
         try:
-            if body := client.read_optional(access, place.path):
-                live_workloads.append(Workload(place, body))
+            if body := client.read_optional(access, workload_ref.path):
+                live_workloads.append(Workload(workload_ref, body))
         except AccessDeniedError as error:
-            controllers.workload_warnings.append(("warning", f"It is unknown what manages {place}: {error}"))
+            controllers.workload_warnings.append(("warning", f"It is unknown what manages {workload_ref}: {error}"))
     labelled_objects = [*(workload.body for workload in live_workloads), *objects]
     controllers.helm_release = _find_helm_release(access, release, labelled_objects)
     for workload in live_workloads:

@@ -142,7 +142,7 @@ class ReleaseObjects(ObjectReader):
 
     def __init__(self, access: ConnectionConfig, attempt: AttemptContext, release: WorkloadRef) -> None:
         super().__init__(access, release)
-        self.sending = attempt
+        self.attempt = attempt
 
     def apply(self, resource: Resource) -> Outcome | None:
         """Apply an object with server-side apply. Return the failure, or None on success. Raises ProviderError."""
@@ -154,7 +154,7 @@ class ReleaseObjects(ObjectReader):
             resource_version = dig(current_response.json(), "metadata", "resourceVersion")
             response = client.patch(
                 self.access,
-                self.sending,
+                self.attempt,
                 path,
                 [
                     {"op": "replace", "path": "/metadata/managedFields", "value": managed_fields},
@@ -166,7 +166,7 @@ class ReleaseObjects(ObjectReader):
         query = {"fieldManager": FIELD_MANAGER, "force": "true"}
         api = client.API
         response = api.mutate(
-            client.resolve_config(self.access), self.sending, "PATCH", path, query, body=desired, headers=APPLY_HEADERS
+            client.resolve_config(self.access), self.attempt, "PATCH", path, query, body=desired, headers=APPLY_HEADERS
         )
         return None if response.ok else self._build_failure(response, "apply", resource)
 
@@ -181,7 +181,7 @@ class ReleaseObjects(ObjectReader):
         body = {"propagationPolicy": "Background", "preconditions": {"uid": dig(live_object, "metadata", "uid")}}
         api = client.API
         response = api.mutate(
-            client.resolve_config(self.access), self.sending, "DELETE", self.path_of(resource), body=body
+            client.resolve_config(self.access), self.attempt, "DELETE", self.path_of(resource), body=body
         )
         return None if response.ok or response.status == 404 else self._build_failure(response, "delete", resource)
 

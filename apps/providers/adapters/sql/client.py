@@ -113,13 +113,13 @@ def open_connection(
         connection.close()
 
 
-def get_historical_config(access: ConnectionConfig, at: datetime) -> ConnectionConfig | None:
-    """Return the config for a Neon time travel connection as of `at`, or None if no history host is set."""
+def get_historical_config(access: ConnectionConfig, point_in_time: datetime) -> ConnectionConfig | None:
+    """Return the config for a Neon time travel connection as of `point_in_time`, or None without a history host."""
     host = access.settings.get("history_host", "").strip()
     if not host:
         return None
     _, port, database = _parse_url(access)
-    timestamp = at.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
+    timestamp = point_in_time.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
     settings = {**access.settings, AS_OF_SETTING: f"neon_timestamp:{timestamp}"}
     return replace(access, base_url=f"postgresql://{host}:{port}/{quote(database)}", settings=settings)
 

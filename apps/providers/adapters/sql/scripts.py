@@ -59,15 +59,15 @@ class Statement:
     """A statement's text and its lower-cased words outside quotes and comments."""
 
     text: str
-    words: tuple[str, ...]
+    tokens: tuple[str, ...]
 
     @property
     def verb(self) -> str:
         """The first keyword in upper case, e.g. DELETE."""
-        return self.words[0].upper() if self.words else "?"
+        return self.tokens[0].upper() if self.tokens else "?"
 
-    def starts_with(self, *words: str) -> bool:
-        return self.words[: len(words)] == words
+    def starts_with(self, *tokens: str) -> bool:
+        return self.tokens[: len(tokens)] == tokens
 
 
 def parse_statements(script: str) -> list[Statement]:
@@ -76,7 +76,7 @@ def parse_statements(script: str) -> list[Statement]:
         raise InvalidScriptError(f"has more than {MAX_SCRIPT_LENGTH} characters.")
     if "\0" in script:
         raise InvalidScriptError("holds a NUL character, at which a part of it would be lost.")
-    statements = [statement for statement in _split_statements(script) if statement.words]
+    statements = [statement for statement in _split_statements(script) if statement.tokens]
     if not statements:
         raise InvalidScriptError("has no statement.")
     if len(statements) > MAX_STATEMENTS:
@@ -105,7 +105,7 @@ def validate_read_query(query: str) -> str:
         return f"The query {error.problem}"
     if len(statements) > 1:
         return "The query must be one statement."
-    if statements[0].words[0] not in ("select", "with", "values", "table", "show"):
+    if statements[0].tokens[0] not in ("select", "with", "values", "table", "show"):
         return f"The query begins with {statements[0].verb}: it must read only (SELECT, WITH, VALUES, TABLE or SHOW)."
     try:
         forbidden_name = next(
@@ -131,19 +131,19 @@ def list_called_functions(query: str) -> list[str]:
 
 
 def _validate_statement(statement: Statement) -> str:
-    words = statement.words
-    if words[0] in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
+    tokens = statement.tokens
+    if tokens[0] in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
         return f"{statement.verb} is not allowed; the script runs in one transaction that the portal ends itself."
     if (
         any(statement.starts_with(*command.split()) for command in NON_TRANSACTIONAL_COMMANDS)
-        or "concurrently" in words[:4]
+        or "concurrently" in tokens[:4]
     ):
-        return f"{' '.join(words[:2]).upper()} cannot run inside a transaction."
-    if words[0] == "copy":
+        return f"{' '.join(tokens[:2]).upper()} cannot run inside a transaction."
+    if tokens[0] == "copy":
         return "COPY reads or writes files, programs or the connection; write INSERT, or CREATE TABLE … AS."
-    if words[0] in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
+    if tokens[0] in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
         return f"{statement.verb} would outlive the script; write SET LOCAL."
-    if words[0] == "set" and any(word.endswith("_timeout") for word in words):
+    if tokens[0] == "set" and any(word.endswith("_timeout") for word in tokens):
         return "Time limits are parameters of the action, not of the script."
     return ""
 
@@ -151,23 +151,23 @@ def _validate_statement(statement: Statement) -> str:
 def _split_statements(script: str) -> Iterator[Statement]:
     """Yield each semicolon-separated statement, including empty ones."""
     start, paren_depth, atomic_depth = 0, 0, 0
-    words: list[str] = []
+    tokens: list[str] = []
     for kind, lexeme, position in tokenize(script):
         if kind == "word":
-            atomic_depth = _update_atomic_depth(atomic_depth, words, lexeme.lower())
-            words.append(lexeme.lower())
+            atomic_depth = _update_atomic_depth(atomic_depth, tokens, lexeme.lower())
+            tokens.append(lexeme.lower())
         elif lexeme == ";" and paren_depth <= 0 and not atomic_depth:
-            yield Statement(script[start:position].strip(), tuple(words))
-            start, paren_depth, words = position + 1, 0, []
+            yield Statement(script[start:position].strip(), tuple(tokens))
+            start, paren_depth, tokens = position + 1, 0, []
         elif kind != "comment":
             paren_depth += (lexeme == "(") - (lexeme == ")")
-            words += ["?"] if not words else []  # so that a later word is not taken for the first keyword
-    yield Statement(script[start:].strip(), tuple(words))
+            tokens += ["?"] if not tokens else []  # so that a later word is not taken for the first keyword
+    yield Statement(script[start:].strip(), tuple(tokens))
 
 
-def _update_atomic_depth(depth: int, words: list[str], word: str) -> int:
+def _update_atomic_depth(depth: int, tokens: list[str], word: str) -> int:
     """Track the nesting depth inside a BEGIN ATOMIC body. CASE counts too, as it also closes with END."""
-    if word == "atomic" and words[-1:] == ["begin"]:
+    if word == "atomic" and tokens[-1:] == ["begin"]:
         return depth + 1
     if depth and word == "case":
         return depth + 1

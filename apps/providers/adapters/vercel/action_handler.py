@@ -25,11 +25,11 @@ CaveatsFn = Callable[[ActionCall], Sequence[str]]
 SettleFn = Callable[[ConnectionConfig, ActionCall], ResolvedParameters]
 
 
-def verify_from_observation(access: ConnectionConfig, call: ActionCall, seen: Observation) -> Verification:
+def verify_from_observation(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
     """Default verification, for actions where the observation alone is sufficient."""
-    if seen.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, seen.summary, (("done", seen.summary),))
-    return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+    return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def no_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:

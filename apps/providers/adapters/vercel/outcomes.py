@@ -71,21 +71,21 @@ def append_advice(outcome: Outcome, advice: str) -> Outcome:
     return replace(outcome, message=f"{outcome.message} {advice}") if advice else outcome
 
 
-def verify_switch(access: ConnectionConfig, call: ActionCall, seen: Observation) -> Verification:
+def verify_switch(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
     """Convert an observation into a verification with one reading per production alias."""
     target = call.parameters["deployment"]
     deployments_by_alias = {
-        alias: deployment_id for alias, deployment_id in seen.readings.items() if alias != "moving to"
+        alias: deployment_id for alias, deployment_id in observation.readings.items() if alias != "moving to"
     }
     lines = tuple(
         ("done" if deployment_id == target else "running", f"{alias} → {deployment_id}")
         for alias, deployment_id in deployments_by_alias.items()
     )
-    if seen.seen is ObservedState.DESIRED:
+    if observation.seen is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, f"All production addresses serve {target}.", lines)
-    if seen.seen is ObservedState.OTHER and not seen.in_progress:
-        return _detect_failed_job(access, call) or Verification(VerificationStatus.NOT_YET, seen.summary, lines)
-    return Verification(VerificationStatus.NOT_YET, seen.summary, lines)
+    if observation.seen is ObservedState.OTHER and not observation.in_progress:
+        return _detect_failed_job(access, call) or Verification(VerificationStatus.NOT_YET, observation.summary, lines)
+    return Verification(VerificationStatus.NOT_YET, observation.summary, lines)
 
 
 def _detect_failed_job(access: ConnectionConfig, call: ActionCall) -> Verification | None:

@@ -116,25 +116,25 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence=evidence, external_url=inspector_url)
 
 
-def verify(access: ConnectionConfig, call: ActionCall, seen: Observation) -> Verification:
+def verify(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
     """Verify that the build is ready and, unless it is held back, that all production aliases serve it."""
-    deployment_id, state = str(seen.readings.get("deployment", "")), str(seen.readings.get("state", ""))
-    if seen.seen is not ObservedState.DESIRED:
-        return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    deployment_id, state = str(observation.readings.get("deployment", "")), str(observation.readings.get("state", ""))
+    if observation.seen is not ObservedState.DESIRED:
+        return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
     if state in FAILED_STATES:
         text = f"The new build {deployment_id} ended as {state}; production was not changed. Read its log at Vercel."
         return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
     if state != "READY":
-        return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+        return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
     if _is_staged_only(call):
-        commit_note = f" of commit {seen.readings['commit']}" if "commit" in seen.readings else ""
+        commit_note = f" of commit {observation.readings['commit']}" if "commit" in observation.readings else ""
         text = f"The new build {deployment_id}{commit_note} is ready. Nobody gets it before it is promoted."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
     try:
         production = production_state.fetch_production(access)
     except ProviderError as error:
         return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),))
-    return _verify_live(production, deployment_id, str(seen.readings.get("error", "")))
+    return _verify_live(production, deployment_id, str(observation.readings.get("error", "")))
 
 
 def list_caveats(call: ActionCall) -> Sequence[str]:

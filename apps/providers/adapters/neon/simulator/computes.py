@@ -70,18 +70,18 @@ def update_endpoint(world: World, request: Request, project: str, endpoint: str)
     return _start_operations_and_respond(world, project_record, endpoint_record, "apply_config")
 
 
-@ROUTES.add("POST", "/projects/{project}/endpoints/{endpoint}/{deed}")
-def run_endpoint_action(world: World, request: Request, project: str, endpoint: str, deed: str) -> Response:
+@ROUTES.add("POST", "/projects/{project}/endpoints/{endpoint}/{action}")
+def run_endpoint_action(world: World, request: Request, project: str, endpoint: str, action: str) -> Response:
     """Restart, suspend or start a compute endpoint. Restart and suspend drop its connections."""
     project_record = get_project_or_404(world, request, project)
     endpoint_record = _get_endpoint_or_404(project_record, endpoint)
-    if deed not in OPERATIONS_BY_ACTION:
+    if action not in OPERATIONS_BY_ACTION:
         raise api_error(404, "this path was not found")
     require_unlocked(world, project_record)
     endpoint_record["started"] = world.now_ms()
-    project_record["connections_dropped"] += deed != "start"
-    request.record_effect(deed, endpoint=endpoint)
-    return _start_operations_and_respond(world, project_record, endpoint_record, *OPERATIONS_BY_ACTION[deed])
+    project_record["connections_dropped"] += action != "start"
+    request.record_effect(action, endpoint=endpoint)
+    return _start_operations_and_respond(world, project_record, endpoint_record, *OPERATIONS_BY_ACTION[action])
 
 
 @ROUTES.add("GET", "/projects/{project}/branches/{branch}/roles/{role}/reveal_password")

@@ -71,9 +71,9 @@ def welcome(world: World, request: Request) -> Response:
     return json_response(200, "Welcome to Serverless Redis, refer to the documentation for how to use it.")
 
 
-@ROUTES.add("GET", "/{words:path}")
-@ROUTES.add("POST", "/{words:path}")
-def run_path_command(world: World, request: Request, words: str) -> Response:
+@ROUTES.add("GET", "/{command_path:path}")
+@ROUTES.add("POST", "/{command_path:path}")
+def run_path_command(world: World, request: Request, command_path: str) -> Response:
     """Run a command given in the path, such as `/get/foo`. A body becomes its last argument."""
     if request.path.startswith(management.PATH_PREFIX):
         return json_response(404, {"error": "not found"})
