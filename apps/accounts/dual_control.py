@@ -12,6 +12,7 @@ from typing import Any
 
 from django.db.models import Model
 
+from apps.accounts.actors import Actor
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES, FREEZE, PROPOSE
 from apps.timeline.audit_log import SYSTEM
@@ -56,7 +57,8 @@ class PendingChange:
 
 RequestApprovalCallback = Callable[[SensitiveChange, Person], "PendingChange | None"]
 FindPendingCallback = Callable[[Sequence[Model]], list[PendingChange]]
-CHANGE_HANDLERS: dict[str, Callable[[Any, Mapping[str, Any]], Any]] = {}  # called with the requester
+ChangeHandler = Callable[[Person, Mapping[str, Any]], object]
+CHANGE_HANDLERS: dict[str, ChangeHandler] = {}  # called with the requester
 _approval_backends: list[tuple[RequestApprovalCallback, FindPendingCallback]] = []
 
 
@@ -65,12 +67,12 @@ def register_approval_backend(request_approval: RequestApprovalCallback, find_pe
     _approval_backends[:] = [(request_approval, find_pending)]
 
 
-def register_change_handler(action: str, handler: Callable[[Any, Mapping[str, Any]], Any]) -> None:
+def register_change_handler(action: str, handler: ChangeHandler) -> None:
     """Register the handler that applies `action` after approval. Call from an app's `ready()`."""
     CHANGE_HANDLERS[action] = handler
 
 
-def request_second_approval(change: SensitiveChange, *, by: Any) -> PendingChange | None:
+def request_second_approval(change: SensitiveChange, *, by: Actor) -> PendingChange | None:
     """Request a second person's approval if one is available. Return None if the change may be applied now.
 
     Changes by SYSTEM (management commands, the demo, SSO group sync) need no approval. Raises ForbiddenError for a

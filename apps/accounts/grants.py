@@ -15,6 +15,7 @@ from apps.accounts.permission_codes import ADMINISTER, SCOPED_PERMISSIONS
 from apps.accounts.permissions import ORGANISATION_LABEL, clear_permission_cache, get_permissions
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
 from apps.accounts.standard_roles import STANDARD_ROLES
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ForbiddenError
 
 ObjectPermission = tuple[str, str, str]  # "app.model", object ID, permission codename
@@ -125,7 +126,7 @@ def get_role_permissions(role: Role) -> set[str]:
 
 
 def reject_self_escalation(
-    by: Any, role: Role, gained_permissions: Iterable[str], *, self_assigning: bool = False
+    by: Person | System, role: Role, gained_permissions: Iterable[str], *, self_assigning: bool = False
 ) -> None:
     """Raise ForbiddenError if `by` would gain permissions through a role they hold or are assigning to themselves.
 

@@ -12,6 +12,7 @@ from django.db.models import Model
 from django.utils import timezone
 
 from apps.accounts import grants, sessions
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, request_second_approval
 from apps.accounts.events import (
     CONTACT_CHANGED,
@@ -31,7 +32,7 @@ from apps.accounts.parsing.phones import parse_phone
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import clear_permission_cache, may
 from apps.accounts.time_zones import get_zone_names
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
 
@@ -39,7 +40,7 @@ DEACTIVATION_UNDO_WINDOW = timedelta(days=7)
 
 
 @transaction.atomic
-def create_organisation(slug: str, *, name: str, by: Any, time_zone: str = "UTC") -> Organisation:
+def create_organisation(slug: str, *, name: str, by: Person | System, time_zone: str = "UTC") -> Organisation:
     """Create an organisation with the standard roles.
 
     Raises InvalidInputError for a duplicate or invalid slug. Checks no permission: only the command line and the setup
@@ -63,7 +64,7 @@ def add_person(
     organisation: Organisation,
     *,
     email: str,
-    by: Any,
+    by: Actor,
     name: str = "",
     roles: Iterable[str] = (),
     password: str | None = None,
@@ -105,7 +106,7 @@ def add_person(
 
 
 @transaction.atomic
-def change_details(person: Person, *, name: str, time_zone: str, by: Any) -> Person:
+def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> Person:
     """Change the actor's own name and display time zone ("" means the organisation's)."""
     if by.pk != person.pk:
         raise ForbiddenError("People change their own details.")
@@ -121,7 +122,7 @@ def change_details(person: Person, *, name: str, time_zone: str, by: Any) -> Per
 
 
 @transaction.atomic
-def assign_role(person: Person, role: Role, *, by: Any, source: str = "") -> Person:
+def assign_role(person: Person, role: Role, *, by: Person | System, source: str = "") -> Person:
     """Assign `role` to `person`, manually or through the SSO provider named in `source`.
 
     Idempotent, except that a manual assignment takes over an SSO one and so survives the provider revoking it. If a
@@ -143,7 +144,7 @@ def assign_role(person: Person, role: Role, *, by: Any, source: str = "") -> Per
 
 
 @transaction.atomic
-def revoke_role(person: Person, role: Role, *, by: Any, source: str | None = None) -> Person:
+def revoke_role(person: Person, role: Role, *, by: Actor, source: str | None = None) -> Person:
     """Revoke `role` from `person`, effective from their next request. Fails for the last administrator.
 
     With `source`, the role is revoked only if that SSO provider assigned it.
@@ -163,7 +164,7 @@ def revoke_role(person: Person, role: Role, *, by: Any, source: str | None = Non
 
 
 @transaction.atomic
-def change_contact(person: Person, *, phone: str, by: Any) -> Person:
+def change_contact(person: Person, *, phone: str, by: Principal) -> Person:
     """Set a person's phone number ("" removes it). Allowed for the person and for administrators."""
     if by.pk != person.pk:
         may(by, ADMINISTER, person).raise_if_denied()
@@ -176,7 +177,7 @@ def change_contact(person: Person, *, phone: str, by: Any) -> Person:
 
 
 @transaction.atomic
-def deactivate_person(person: Person, *, by: Any) -> Person:
+def deactivate_person(person: Person, *, by: Person | System) -> Person:
     """Deactivate a person immediately: their next request is signed out and their tokens are revoked.
 
     For a person who has not accepted yet, revoke the invitation instead.
@@ -207,7 +208,7 @@ def revoke_access(person: Person) -> None:
 
 
 @transaction.atomic
-def reactivate_person(person: Person, *, by: Any) -> Person:
+def reactivate_person(person: Person, *, by: Person) -> Person:
     """Reactivate a person with their previous roles. Their old tokens stay revoked.
 
     A person who never accepted is invited again.
@@ -240,7 +241,7 @@ def _is_past_undo_window(person: Person) -> bool:
     return not recent_events.exists()
 
 
-def _activate(person: Person, by: Any) -> Person:
+def _activate(person: Person, by: Person) -> Person:
     person.active = True
     person.save(update_fields=["active"])
     for role in person.roles.all():
@@ -260,7 +261,7 @@ def lock_person(person: Person) -> Person:
     return queryset.get(pk=person.pk)
 
 
-def _request_role_approval(person: Person, roles: Sequence[Role], by: Any) -> bool:
+def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> bool:
     """Request a second approval if the roles are sensitive. Return True if the assignment must wait for it."""
     arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
     permissions = frozenset().union(*(get_role_permissions(role) for role in roles))
@@ -270,7 +271,7 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Any) -> bo
     )
 
 
-def apply_approved_roles(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_roles(by: Person, arguments: Mapping[str, Any]) -> None:
     """Assign the approved roles, skipping any that the person already holds."""
     person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
     may(by, ADMINISTER, person).raise_if_denied()
@@ -279,7 +280,7 @@ def apply_approved_roles(by: Any, arguments: Mapping[str, Any]) -> None:
             _create_assignment(person, role, by)
 
 
-def apply_approved_reactivation(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_reactivation(by: Person, arguments: Mapping[str, Any]) -> None:
     """Reactivate a person after a second person has approved it."""
     person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
     may(by, ADMINISTER, person).raise_if_denied()
@@ -287,7 +288,7 @@ def apply_approved_reactivation(by: Any, arguments: Mapping[str, Any]) -> None:
         _activate(person, by)
 
 
-def _reinvite(person: Person, by: Any) -> Person:
+def _reinvite(person: Person, by: Person) -> Person:
     if person.is_invited:
         raise ApplicationError(
             f"{person.name} is invited and has not answered yet. Nothing was changed.", state="invited"
@@ -298,7 +299,7 @@ def _reinvite(person: Person, by: Any) -> Person:
     return person
 
 
-def _create_assignment(person: Person, role: Role, by: Any, source: str = "") -> None:
+def _create_assignment(person: Person, role: Role, by: Actor, source: str = "") -> None:
     RoleHolding.objects.create(organisation_id=person.organisation_id, person=person, role=role, source=source)
     grants.add_to_role_group(person, role)
     clear_permission_cache(person)

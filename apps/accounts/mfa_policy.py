@@ -45,7 +45,7 @@ def is_privileged(person: Person) -> bool:
 
 
 @transaction.atomic
-def set_required(organisation: Organisation, required: bool, *, by: Any) -> Organisation:
+def set_required(organisation: Organisation, required: bool, *, by: Person) -> Organisation:
     """Enable or disable the MFA requirement. Disabling it needs a second person's approval.
 
     The person who enables it must already have MFA, so that at least one administrator keeps access.
@@ -62,13 +62,13 @@ def set_required(organisation: Organisation, required: bool, *, by: Any) -> Orga
     return _save_requirement(organisation, required, by)
 
 
-def apply_approved_disable(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_disable(by: Person, arguments: Mapping[str, Any]) -> None:
     """Disable the MFA requirement after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     _save_requirement(Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id), False, by)
 
 
-def _save_requirement(organisation: Organisation, required: bool, by: Any) -> Organisation:
+def _save_requirement(organisation: Organisation, required: bool, by: Person) -> Organisation:
     organisation.second_factor_since = timezone.now() if required else None
     organisation.save(update_fields=["second_factor_since"])
     record_event(MFA_REQUIREMENT_ENABLED if required else MFA_REQUIREMENT_DISABLED, organisation, by=by)

@@ -6,10 +6,11 @@ from typing import Any, NamedTuple
 
 from django.db import connection
 
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS, SEE_INTERNAL
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, Scope, get_scope
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 ORGANISATION_LABEL = "accounts.organisation"
@@ -51,7 +52,7 @@ class RolePermissions(NamedTuple):
     first_holder: str | None
 
 
-def may(person: Any, permission: str, target: Any = None) -> PermissionResult:
+def may(person: Actor | None, permission: str, target: Any = None) -> PermissionResult:
     """Check whether `person` (a Person, a service account or SYSTEM) has `permission`, optionally on `target`.
 
     A permission applies where it was granted: organisation-wide, or in the service or environment of `target`. Costs
@@ -59,7 +60,7 @@ def may(person: Any, permission: str, target: Any = None) -> PermissionResult:
     who has the permission. Raises KeyError for an unknown permission.
     """
     action_label = PERMISSION_LABELS[permission]
-    if person is SYSTEM:
+    if isinstance(person, System):
         return ALLOWED
     if person is None:
         return deny("Sign in first.")
@@ -78,21 +79,21 @@ def may(person: Any, permission: str, target: Any = None) -> PermissionResult:
     )
 
 
-def may_in_any_scope(person: Any, permission: str) -> PermissionResult:
+def may_in_any_scope(person: Actor, permission: str) -> PermissionResult:
     """Check whether `person` has `permission` in any scope, which is enough to open a list filtered by visibility."""
     organisation_wide = may(person, permission)
     granted = _get_granted_permissions(person) if isinstance(person, Person) and person.active else {}
     return ALLOWED if any(permission in permissions for permissions in granted.values()) else organisation_wide
 
 
-def get_permissions(person: Any) -> frozenset[str]:
+def get_permissions(person: Principal) -> frozenset[str]:
     """Return the organisation-wide permissions of a Person or service account."""
     if not isinstance(person, Person):
         return frozenset(person.rights)
     return _get_granted_permissions(person).get((ORGANISATION_LABEL, str(person.organisation_id)), frozenset())
 
 
-def get_scoped_permissions(person: Any, scope: Scope) -> frozenset[str]:
+def get_scoped_permissions(person: Principal, scope: Scope) -> frozenset[str]:
     """Return the permissions granted to a Person specifically for this service or environment."""
     if not isinstance(person, Person) or not scope:
         return frozenset()
@@ -147,7 +148,7 @@ def _get_organisation_id(target: Any) -> Any:
     return target.pk if isinstance(target, Organisation) else target.organisation_id
 
 
-def _build_denial_reason(person: Any, permission: str, action_label: str, scope: Scope) -> str:
+def _build_denial_reason(person: Principal, permission: str, action_label: str, scope: Scope) -> str:
     """Describe the missing permission and whom to ask. Names are hidden from people without SEE_INTERNAL."""
     permission_sets = (
         _get_granted_permissions(person).values() if isinstance(person, Person) else [frozenset(person.rights)]

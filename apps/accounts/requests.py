@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 
 from django.http import HttpRequest
 
 if TYPE_CHECKING:
     from django_htmx.middleware import HtmxDetails
 
+    from apps.accounts.actors import Principal
     from apps.accounts.models import Organisation, Person, Token, User
 
 
@@ -22,7 +23,7 @@ class Request(HttpRequest):
     invitations: list[Person]  # the user's pending invitations
     left_behind: bool  # the user lost access to the session's organisation
     token: Token
-    actor: Any
+    actor: Principal
     htmx: HtmxDetails
     declared_parameters: frozenset[str]
 

@@ -12,11 +12,12 @@ from uuid import UUID
 
 from django.db.models import Model, Q, QuerySet
 
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Grant, Person
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, get_scopes_with_permission
 from apps.accounts.scopes import ENVIRONMENT_LABEL, PARENT_FIELDS, SERVICE_LABEL, Scope, get_scope
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import System
 
 QuerySetT = TypeVar("QuerySetT", bound=QuerySet[Any])
 IdSet = frozenset[UUID]
@@ -57,12 +58,12 @@ class Visibility:
 FULL_VISIBILITY = Visibility(unrestricted=True)
 
 
-def get_visibility(person: Any, permission: str = SEE) -> Visibility:
+def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
     """Return the scopes in which a Person, a service account or SYSTEM has `permission`.
 
     Costs at most one query in addition to that of `may`.
     """
-    if person is SYSTEM or permission in get_permissions(person):
+    if isinstance(person, System) or permission in get_permissions(person):
         return FULL_VISIBILITY
     if not isinstance(person, Person):
         return Visibility()
@@ -76,7 +77,7 @@ def get_visibility(person: Any, permission: str = SEE) -> Visibility:
     return cache[permission]
 
 
-def get_internal_visibility(person: Any) -> Visibility:
+def get_internal_visibility(person: Principal) -> Visibility:
     """Return the scopes in which the person has both SEE and SEE_INTERNAL."""
     visibility, internal = get_visibility(person), get_visibility(person, SEE_INTERNAL)
     if visibility.unrestricted or internal.unrestricted:
@@ -95,7 +96,7 @@ def parse_visibility_key(key: str) -> Visibility:
     )
 
 
-def filter_visible_to(queryset: QuerySetT, person: Any) -> QuerySetT:
+def filter_visible_to(queryset: QuerySetT, person: Principal) -> QuerySetT:
     """Restrict the queryset to the rows of the person's organisation that they can see."""
     return filter_by_visibility(queryset.filter(organisation_id=person.organisation_id), get_visibility(person))
 
@@ -105,7 +106,7 @@ def filter_by_visibility(queryset: QuerySetT, visibility: Visibility) -> QuerySe
     return queryset if visibility.unrestricted else queryset.filter(_build_filter(queryset.model, visibility))
 
 
-def can_see(person: Any, instance: Any) -> bool:
+def can_see(person: Actor, instance: Any) -> bool:
     """Return whether the scope of `instance`, a row of the person's organisation, is visible to them."""
     return get_visibility(person).includes(get_scope(instance))
 

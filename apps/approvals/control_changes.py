@@ -29,7 +29,7 @@ from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.approvers import get_approvers
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.slots import join_names
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, ForbiddenError
 from apps.timeline.models import Event
@@ -94,7 +94,7 @@ def list_pending_changes(subjects: Sequence[Model]) -> list[PendingChange]:
     ]
 
 
-def apply_approved_change(approval_request: Question, by: Any) -> None:
+def apply_approved_change(approval_request: Question, by: Person | System) -> None:
     """Apply the approved change as its requester, and notify everyone who has the permission."""
     change = ControlChange.objects.get(question=approval_request)
     try:
@@ -114,7 +114,7 @@ def store_change(approval_request: Question, action: str, arguments: Any) -> Non
     )
 
 
-def notify_approvers(approval_request: Question, by: Any) -> None:
+def notify_approvers(approval_request: Question, by: Person | System) -> None:
     """Notify everyone with the permission that a control was weakened. Does nothing for other requests."""
     if not ControlChange.objects.filter(question=approval_request).exists():
         return

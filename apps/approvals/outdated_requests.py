@@ -11,11 +11,12 @@ from typing import Any
 from django.db import OperationalError, connection, transaction
 from django.db.models import QuerySet
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
 from apps.approvals.rules.matching import Situation
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ApplicationError
 
 ADVISORY_LOCK_SQL = "SELECT {}(hashtext('approval-rules'), hashtext(%s))"
@@ -53,7 +54,9 @@ def require_current_decision(policy_decision: PolicyDecision, organisation: Orga
         )
 
 
-def void_outdated_requests(organisation: Organisation, *, by: Any, rule_name: str, locked_ids: set[Any]) -> int:
+def void_outdated_requests(
+    organisation: Organisation, *, by: Person | System, rule_name: str, locked_ids: set[Any]
+) -> int:
     """Void every open request whose policy decision has changed, and return the count.
 
     `locked_ids` must come from `lock_rules_exclusive` in the same transaction. Raises ApplicationError if a request

@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
-from apps.accounts.models import Organisation, Role
+from apps.accounts.models import Organisation, Person, Role
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.approvals import events
@@ -23,12 +23,12 @@ from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated
 from apps.approvals.rules.descriptions import describe_rule
 from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.weakening import find_weakened_situation
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 
 @transaction.atomic
-def create_rule(organisation: Organisation, *, by: Any, rule_input: Mapping[str, Any]) -> Rule | None:
+def create_rule(organisation: Organisation, *, by: Person | System, rule_input: Mapping[str, Any]) -> Rule | None:
     """Create a rule, or return None if a second approval is needed first.
 
     See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError.
@@ -41,7 +41,7 @@ def create_rule(organisation: Organisation, *, by: Any, rule_input: Mapping[str,
 
 
 @transaction.atomic
-def change_rule(rule: Rule, *, by: Any, rule_input: Mapping[str, Any]) -> Rule:
+def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, Any]) -> Rule:
     """Replace the rule's definition. The previous one remains in the audit log."""
     organisation = rule.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
@@ -57,7 +57,7 @@ def change_rule(rule: Rule, *, by: Any, rule_input: Mapping[str, Any]) -> Rule:
 
 
 @transaction.atomic
-def retire_rule(rule: Rule, *, by: Any) -> Rule:
+def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
     """Deactivate a rule. It no longer applies but can still be read."""
     may(by, ADMINISTER, rule.organisation).raise_if_denied()
     rule = _reload_active_rule(rule)
@@ -66,13 +66,13 @@ def retire_rule(rule: Rule, *, by: Any) -> Rule:
     return _apply_retirement(rule, by)
 
 
-def apply_approved_creation(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_creation(by: Person, arguments: Mapping[str, Any]) -> None:
     """Create the rule after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     _apply_creation(Rule(organisation=by.organisation, **_extract_rule_fields(arguments)), by)
 
 
-def apply_approved_change(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
     """Change the rule after a second person has approved it."""
     rule = _get_rule_from_arguments(by, arguments)
     updated_rule = _reload_active_rule(rule)
@@ -81,13 +81,13 @@ def apply_approved_change(by: Any, arguments: Mapping[str, Any]) -> None:
     _apply_change(rule, updated_rule, by)
 
 
-def apply_approved_retirement(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_retirement(by: Person, arguments: Mapping[str, Any]) -> None:
     """Retire the rule after a second person has approved it."""
     _apply_retirement(_get_rule_from_arguments(by, arguments), by)
 
 
 def _request_approval_if_weaker(
-    organisation: Organisation, by: Any, action: str, old_rule: Rule, new_rule: Rule | None, title: str
+    organisation: Organisation, by: Person | System, action: str, old_rule: Rule, new_rule: Rule | None, title: str
 ) -> bool:
     """Request a second approval if the change needs fewer or different approvers. Return True if it must wait."""
     rules_before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
@@ -111,7 +111,7 @@ def _request_approval_if_weaker(
     )
 
 
-def _apply_creation(rule: Rule, by: Any) -> Rule:
+def _apply_creation(rule: Rule, by: Person | System) -> Rule:
     names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
     _save_rule(rule)
     record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, names_by_role))
@@ -119,7 +119,7 @@ def _apply_creation(rule: Rule, by: Any) -> Rule:
     return rule
 
 
-def _apply_change(rule: Rule, updated_rule: Rule, by: Any) -> Rule:
+def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
     names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
     _reload_active_rule(rule)
     _save_rule(updated_rule)
@@ -135,7 +135,7 @@ def _apply_change(rule: Rule, updated_rule: Rule, by: Any) -> Rule:
     return updated_rule
 
 
-def _apply_retirement(rule: Rule, by: Any) -> Rule:
+def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
     locked_ids = lock_rules_exclusive(rule.organisation)
     rule = _reload_active_rule(rule)
     rule.active = False
@@ -162,7 +162,7 @@ def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in arguments["fields"].items() if name in EDITABLE_FIELDS}
 
 
-def _get_rule_from_arguments(by: Any, arguments: Mapping[str, Any]) -> Rule:
+def _get_rule_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Rule:
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     rule = Rule.objects.filter(pk=arguments["rule"], organisation_id=by.organisation_id).first()
     if rule is None:

@@ -19,7 +19,7 @@ from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.exceptions import InvalidInputError
 
 MAX_ITEM_LENGTH = 500  # characters of item text
@@ -33,7 +33,7 @@ EVENT_KIND_BY_RESULT = {
 
 @transaction.atomic
 def create_checklist(
-    incident: Incident, rollback_id: UUID | None, title: str, items: Sequence[Mapping[str, Any]], *, by: Any
+    incident: Incident, rollback_id: UUID | None, title: str, items: Sequence[Mapping[str, Any]], *, by: Person | System
 ) -> Checklist:
     """Create a checklist for an incident, usually when its rollback ends.
 

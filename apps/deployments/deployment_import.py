@@ -9,9 +9,11 @@ from typing import Any
 from django import forms
 from django.utils import timezone
 
+from apps.accounts.actors import Principal
 from apps.accounts.bulk_import.importer import Cells, ImportContext, ImportEntry, Importer, RowParser
 from apps.accounts.bulk_import.table import Column
 from apps.accounts.local_times import resolve_local_time
+from apps.accounts.models import Person
 from apps.accounts.parsing import ParseError
 from apps.accounts.parsing.datetimes import parse_timestamp
 from apps.accounts.parsing.name_lists import parse_identifiers
@@ -130,7 +132,7 @@ def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, s
         }
 
 
-def list_registrable_environments(by: Any) -> list[Environment]:
+def list_registrable_environments(by: Principal) -> list[Environment]:
     """Return the environments in which `by` may register deployments."""
     visible = Environment.objects.visible_to(by).select_related("service").order_by("service__name", "-kind", "name")
     return [environment for environment in visible if permissions.may_register(by, environment)]
@@ -180,7 +182,7 @@ def _parse_good(text: str) -> bool | None:
     return normalised in GOOD_VALUES if normalised in GOOD_VALUES | BAD_VALUES else None
 
 
-def _build_option_fields(person: Any) -> dict[str, forms.Field]:
+def _build_option_fields(person: Person) -> dict[str, forms.Field]:
     environment_field = PickerField(
         label="Where, if a row does not say", required=False, empty="As the rows say", by_value=True
     )

@@ -8,6 +8,7 @@ from typing import Any
 
 from django.db import IntegrityError, transaction
 
+from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
@@ -59,7 +60,7 @@ __all__ = [
 def create_service(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     slug: str,
     name: str,
     description: str = "",
@@ -88,7 +89,7 @@ def create_service(
 def create_environment(
     service: Service,
     *,
-    by: Any,
+    by: Actor,
     name: str,
     kind: str = "production",
     public_url: str = "",
@@ -130,7 +131,7 @@ def create_environment(
 def change_environment(
     environment: Environment,
     *,
-    by: Any,
+    by: Actor,
     kind: str | None = None,
     public_url: str | None = None,
     serving: Mapping[str, Any] | None = None,
@@ -182,7 +183,7 @@ def change_environment(
 def register_deployment(
     environment: Environment,
     *,
-    by: Any,
+    by: Actor,
     reference: str,
     version: str,
     commit: str = "",
@@ -291,7 +292,7 @@ def _set_good(deployment: Deployment, *, good: bool, by: Person, reason: str) ->
     return deployment
 
 
-def apply_approved_kind_change(by: Any, payload: Mapping[str, Any]) -> None:
+def apply_approved_kind_change(by: Person, payload: Mapping[str, Any]) -> None:
     """Change an environment's kind after a second person has approved it."""
     environment = Environment.objects.get(pk=payload["environment"], organisation_id=by.organisation_id)
     open_requests = _lock_open_requests(environment)
@@ -313,7 +314,9 @@ def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
     return SensitiveChange(KIND_CHANGE_CONTROL, environment, title, payload, frozenset({APPROVE, APPROVE_RESTORES}))
 
 
-def _set_kind_and_void_requests(environment: Environment, kind: str, open_requests: Sequence[Question], by: Any) -> str:
+def _set_kind_and_void_requests(
+    environment: Environment, kind: str, open_requests: Sequence[Question], by: Actor
+) -> str:
     description = f"kind {kind} instead of {environment.kind}"
     environment.kind = kind
     for approval_request in open_requests:

@@ -15,13 +15,13 @@ from apps.approvals.rules.matching import is_production
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 if TYPE_CHECKING:
-    from apps.accounts.models import Person
+    from apps.accounts.actors import Principal
 
 
 class VisibleQuerySet(models.QuerySet[Any]):
     """Visibility filtering shared by services, environments, deployments and freezes."""
 
-    def visible_to(self, person: Person) -> Self:
+    def visible_to(self, person: Principal) -> Self:
         """Filter to the rows of the person's organisation that they may see."""
         return filter_visible_to(self, person)
 

@@ -4,30 +4,31 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility, get_visibility
 from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 
-def may_manage_services(person: Any) -> PermissionResult:
+def may_manage_services(person: Actor) -> PermissionResult:
     """Only administrators may manage services and environments."""
     return may(person, ADMINISTER)
 
 
-def may_register(person: Any, target: Any = None) -> PermissionResult:
+def may_register(person: Actor, target: Any = None) -> PermissionResult:
     """Check the permission to register deployments, held by deploy pipelines and release owners."""
     return may(person, REGISTER_DEPLOYMENTS, target)
 
 
-def may_see_releases(person: Any, target: Any = None) -> PermissionResult:
+def may_see_releases(person: Actor, target: Any = None) -> PermissionResult:
     """Releases are visible with internal visibility or permission to register them, in both the UI and the API."""
     if target is None:
         return ALLOWED if may_in_any_scope(person, REGISTER_DEPLOYMENTS) else may_in_any_scope(person, SEE_INTERNAL)
     return ALLOWED if may(person, REGISTER_DEPLOYMENTS, target) else may(person, SEE_INTERNAL, target)
 
 
-def get_release_visibility(person: Any) -> Visibility:
+def get_release_visibility(person: Principal) -> Visibility:
     """Return the scopes in which `may_see_releases` passes, for filtering lists."""
     internal, registrable = get_internal_visibility(person), get_visibility(person, REGISTER_DEPLOYMENTS)
     if internal.unrestricted or registrable.unrestricted:
@@ -40,7 +41,7 @@ def get_release_visibility(person: Any) -> Visibility:
     )
 
 
-def may_freeze(person: Any, scope: str, target: Any = None) -> PermissionResult:
+def may_freeze(person: Actor, scope: str, target: Any = None) -> PermissionResult:
     """Check the freeze permission on the target. A global freeze also requires an installation operator."""
     if scope == "all" and not is_installation_operator(person):
         return deny(
@@ -50,18 +51,18 @@ def may_freeze(person: Any, scope: str, target: Any = None) -> PermissionResult:
     return may(person, FREEZE, target)
 
 
-def may_freeze_somewhere(person: Any) -> PermissionResult:
+def may_freeze_somewhere(person: Actor) -> PermissionResult:
     """Check whether to show the freeze form. The chosen scope is checked again on submission."""
     return may_in_any_scope(person, FREEZE)
 
 
-def may_request_lift(person: Any, freeze: Any = None) -> PermissionResult:
+def may_request_lift(person: Actor, freeze: Any = None) -> PermissionResult:
     """Requesting a lift needs the freeze or administer permission. The lift itself also needs a second person."""
     permission = may_in_any_scope(person, FREEZE) if freeze is None else may(person, FREEZE, freeze)
     return ALLOWED if permission else may(person, ADMINISTER)
 
 
-def is_installation_operator(person: Any) -> bool:
+def is_installation_operator(person: Actor) -> bool:
     """Return True if the person is a superuser, who is responsible for all organisations.
 
     On the command line, every user counts as an operator.
@@ -70,6 +71,6 @@ def is_installation_operator(person: Any) -> bool:
     return bool(user and user.is_active and user.is_superuser)
 
 
-def may_see_freezes(person: Any) -> PermissionResult:
+def may_see_freezes(person: Actor) -> PermissionResult:
     """Freezes require internal visibility or the freeze permission, because their reasons are internal."""
     return ALLOWED if may_in_any_scope(person, SEE_INTERNAL) else may_in_any_scope(person, FREEZE)

@@ -9,6 +9,7 @@ from uuid import UUID
 from django.db.models import Case, F, Max, Q, QuerySet, Value, When
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
 from apps.accounts.pickers.normalisation import sanitise_input
 from apps.accounts.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
@@ -84,18 +85,18 @@ class ReleasePicker(QuerySetPicker):
         return " · ".join(filter(None, (f"{deployed_at:%-d %b %Y, %H:%M}", row.author)))
 
 
-def build_environment_picker(person: Any, qualifier: str) -> EnvironmentPicker:
+def build_environment_picker(person: Person, qualifier: str) -> EnvironmentPicker:
     """Offer the environments that the person can see, or those where they have the permission `qualifier`."""
     visible = filter_by_visibility(Environment.objects.visible_to(person), get_visibility(person, qualifier or SEE))
     return EnvironmentPicker(visible.select_related("service").order_by("service__name", PRODUCTION_FIRST, "name"))
 
 
-def build_service_picker(person: Any, qualifier: str) -> ServicePicker:
+def build_service_picker(person: Person, qualifier: str) -> ServicePicker:
     """Offer the services that the person can see."""
     return ServicePicker(Service.objects.visible_to(person).order_by("name", "slug"))
 
 
-def build_scope_picker(person: Any, qualifier: str) -> CompositePicker:
+def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer both services and environments, for settings that can apply to either."""
     return CompositePicker(
         {
@@ -105,7 +106,7 @@ def build_scope_picker(person: Any, qualifier: str) -> CompositePicker:
     )
 
 
-def build_freeze_scope_picker(person: Any, qualifier: str) -> CompositePicker:
+def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
     global_choice = Choice("all", "Every organisation of this installation", instance="all")
     return CompositePicker(
@@ -115,7 +116,7 @@ def build_freeze_scope_picker(person: Any, qualifier: str) -> CompositePicker:
     )
 
 
-def build_release_picker(person: Any, qualifier: str) -> ReleasePicker:
+def build_release_picker(person: Person, qualifier: str) -> ReleasePicker:
     """Offer the deployments of the environment whose id is `qualifier`."""
     visible = Deployment.objects.visible_to(person).order_by("-deployed_at")
     try:

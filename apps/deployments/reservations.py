@@ -39,7 +39,7 @@ def get_active_reservations(environments: Iterable[Environment], now: datetime |
     }
 
 
-def may_release(by: Any, reservation: Occupancy) -> PermissionResult:
+def may_release(by: Person, reservation: Occupancy) -> PermissionResult:
     """Check whether `by` may release the reservation: its holder or an administrator."""
     return ALLOWED if reservation.person_id == by.pk else may(by, ADMINISTER, reservation)
 
@@ -85,7 +85,7 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
 
 
 @transaction.atomic
-def release(reservation: Occupancy, *, by: Any) -> Occupancy:
+def release(reservation: Occupancy, *, by: Person) -> Occupancy:
     """Release a reservation. Idempotent. Raises ForbiddenError."""
     reservation = (
         Occupancy.objects.select_for_update(of=("self",)).select_related("environment__service").get(pk=reservation.pk)

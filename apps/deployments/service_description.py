@@ -9,6 +9,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Actor
 from apps.accounts.visibility import can_see
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Part, Service
@@ -53,7 +54,7 @@ def list_components(service: Service) -> list[Part]:
     return list(service.parts.filter(retired=False))
 
 
-def list_dependencies(service: Service, person: Any) -> list[Dependency]:
+def list_dependencies(service: Service, person: Actor) -> list[Dependency]:
     """Return the service's dependencies, omitting portal services that `person` cannot see."""
     dependencies = service.dependencies.select_related("own")
     return [dependency for dependency in dependencies if dependency.own is None or can_see(person, dependency.own)]
@@ -63,7 +64,7 @@ def list_dependencies(service: Service, person: Any) -> list[Dependency]:
 def change_service(
     service: Service,
     *,
-    by: Any,
+    by: Actor,
     name: str | None = None,
     description: str | None = None,
     rto_minutes: int | None = None,
@@ -130,7 +131,7 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
     return True
 
 
-def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Any) -> bool:
+def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Actor) -> bool:
     """Replace the dependencies that `by` can see, keeping the hidden ones. Return True if they changed."""
     if len(specs) > MAX_ITEMS:
         raise InvalidInputError(f"A service depends on at most {MAX_ITEMS} things here.", field="dependencies")

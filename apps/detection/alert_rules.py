@@ -8,6 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.actors import Actor
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -27,7 +28,7 @@ MAX_LABELS = 10
 def create_rule(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     environment: Environment,
     severity: str,
     connection: Connection | None = None,
@@ -62,7 +63,7 @@ def create_rule(
 
 
 @transaction.atomic
-def retire_rule(rule: AlertRule, *, by: Any) -> AlertRule:
+def retire_rule(rule: AlertRule, *, by: Actor) -> AlertRule:
     """Retire a rule so that it declares no more incidents. Existing incidents are unaffected. Idempotent."""
     may(by, ADMINISTER).raise_if_denied()
     rule = AlertRule.objects.select_for_update().get(pk=rule.pk)

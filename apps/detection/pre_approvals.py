@@ -33,7 +33,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_definition
 from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
@@ -144,7 +144,7 @@ def find_in_force(watch: Watch) -> StandingAgreement | None:
 
 
 @transaction.atomic
-def end(pre_approval: StandingAgreement, *, by: Any, reason: str) -> StandingAgreement:
+def end(pre_approval: StandingAgreement, *, by: Person, reason: str) -> StandingAgreement:
     """End a pre-approval immediately. A started run continues. Idempotent. Raises `ForbiddenError`."""
     environment = pre_approval.watch.environment
     if not any(may(by, permission, environment) for permission in (APPROVE, FREEZE)):
@@ -172,7 +172,7 @@ def start_rollback(proposal: Proposal) -> None:
         raise ApplicationError(cause.diag.message_primary) from error
 
 
-def on_granted(approval_request: Question, by: Any) -> None:
+def on_granted(approval_request: Question, by: Person | System) -> None:
     """Write the audit event for a pre-approval that has come into force."""
     pre_approval = _get_for_request(approval_request)
     watch = pre_approval.watch
@@ -186,7 +186,7 @@ def on_granted(approval_request: Question, by: Any) -> None:
     )
 
 
-def on_rejected(approval_request: Question, by: Any) -> None:
+def on_rejected(approval_request: Question, by: Person) -> None:
     """End a pre-approval whose request was rejected."""
     _close(_get_for_request(approval_request), by, "somebody rejected it")
 
@@ -224,7 +224,7 @@ def _close_stale_or_raise(existing: StandingAgreement) -> None:
     _close(existing, SYSTEM, "it was asked for anew")
 
 
-def _close(pre_approval: StandingAgreement, by: Any, reason: str) -> None:
+def _close(pre_approval: StandingAgreement, by: Person | System, reason: str) -> None:
     watch = pre_approval.watch
     pre_approval.ended_at = database_now()
     pre_approval.save(update_fields=["ended_at"])

@@ -9,6 +9,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
@@ -81,14 +82,14 @@ class WatchSummary:
         return self.pre_approval.until if self.pre_approval else None
 
 
-def get_visible_watches(person: Person) -> QuerySet[Watch]:
+def get_visible_watches(person: Principal) -> QuerySet[Watch]:
     """Return the active watches visible to a person, ordered by playbook. Pass them to `summarise_watches`."""
     related = ("playbook__published", "environment__service", "environment__organisation", "person")
     watches = filter_visible_to(Watch.objects.filter(ended_at=None).select_related(*related), person)
     return watches.order_by("playbook__name", "environment__service__name", "pk")
 
 
-def summarise_watches(watches: Iterable[Watch], person: Person) -> list[WatchSummary]:
+def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[WatchSummary]:
     """Build the summaries of watches for `person`. Three queries, regardless of their number."""
     watch_list = list(watches)
     pre_approval_by_watch, now = pre_approvals.find_current_by_watch(watch_list), database_now()
@@ -160,7 +161,9 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(watch: Watch, pre_approval: StandingAgreement | None, person: Person, now: datetime) -> WatchSummary:
+def _build_summary(
+    watch: Watch, pre_approval: StandingAgreement | None, person: Principal, now: datetime
+) -> WatchSummary:
     published = watch.playbook.published
     return WatchSummary(
         watch=watch,

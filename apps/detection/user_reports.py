@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
 
+from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
@@ -22,7 +22,7 @@ from apps.timeline.exceptions import InvalidInputError
 def create_report(
     environment: Environment,
     *,
-    by: Any,
+    by: Principal,
     text: str = "",
     critical: bool = False,
     incident: Incident | None = None,

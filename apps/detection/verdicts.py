@@ -10,6 +10,7 @@ from django.db import transaction
 from django.db.models import Count, Q
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.detection import events
 from apps.detection.models import Alarm
 from apps.incidents.models import Incident
@@ -36,7 +37,7 @@ class VerdictCounts:
 
 
 @transaction.atomic
-def set_verdict(incident: Incident, *, by: Any, is_real: bool) -> Alarm:
+def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> Alarm:
     """Record whether an incident's alarm was real, replacing any earlier verdict. Idempotent."""
     may_lead(by, incident).raise_if_denied()
     alarm = Alarm.objects.select_for_update().filter(incident=incident).first()

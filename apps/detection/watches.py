@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
@@ -55,7 +53,7 @@ def start(playbook: Playbook, environment: Environment, *, by: Person, severity:
 
 
 @transaction.atomic
-def end(watch: Watch, *, by: Any) -> Watch:
+def end(watch: Watch, *, by: Person) -> Watch:
     """End a watch and its pre-approval. Idempotent."""
     may(by, PROPOSE, watch.environment).raise_if_denied()
     watch = lock(watch)
@@ -69,7 +67,7 @@ def end(watch: Watch, *, by: Any) -> Watch:
 
 
 @transaction.atomic
-def set_mode(watch: Watch, *, by: Any, key: str, mode: str) -> Watch:
+def set_mode(watch: Watch, *, by: Person, key: str, mode: str) -> Watch:
     """Set the action taken when one trigger is met.
 
     Raises `ForbiddenError`, or `InvalidInputError` for an unknown trigger or mode.

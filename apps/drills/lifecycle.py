@@ -24,6 +24,7 @@ from apps.playbooks.definition.playbook import ActionStep
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import record_event
+from apps.timeline.event_kinds import EventKind
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 MAX_TEXT_LENGTH = 4000  # for lessons and reasons
@@ -141,7 +142,7 @@ def _require_isolated_from_production(playbook: Playbook, environment: Environme
         )
 
 
-def _record_drill_event(event_kind: Any, drill: Drill, by: Person, **details: Any) -> None:
+def _record_drill_event(event_kind: EventKind, drill: Drill, by: Person, **details: Any) -> None:
     record_event(event_kind, drill, by=by, incident=drill.incident_id, playbook=drill.playbook.name, **details)
 
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db.models import QuerySet
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
@@ -19,12 +18,12 @@ def get_required_roles(playbook: Playbook) -> frozenset[str]:
     return get_definition(playbook.published).required_roles if playbook.published else frozenset()
 
 
-def get_non_production_environments(person: Any) -> QuerySet[Environment]:
+def get_non_production_environments(person: Person) -> QuerySet[Environment]:
     """Return the non-production environments in which a person may declare an incident, ordered by service."""
     return build_environment_picker(person, DECLARE).rows.filter(non_production_filter())
 
 
-def get_drill_environments(person: Any, qualifier: str) -> EnvironmentPicker:
+def get_drill_environments(person: Person, qualifier: str) -> EnvironmentPicker:
     """Return the environments that have every connection used by the playbook with the slug `qualifier`."""
     matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=qualifier).select_related(
         "published"

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import transaction
 from django.utils.text import slugify
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle as services
 from apps.deployments import validation
 from apps.deployments.environment_kinds import non_production_filter
@@ -19,7 +17,7 @@ from apps.providers.models import Connection
 from apps.timeline.exceptions import InvalidInputError
 
 
-def connect_production(organisation: Organisation, choice: ResourceChoice, *, by: Any) -> Environment:
+def connect_production(organisation: Organisation, choice: ResourceChoice, *, by: Person) -> Environment:
     """Create the service for a hosted resource and sync its live release. Call it outside a transaction.
 
     Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`, in which case nothing is saved.
@@ -41,7 +39,7 @@ def connect_production(organisation: Organisation, choice: ResourceChoice, *, by
     return host_polling.poll_now(Environment.objects.select_related("service", "live").get(pk=environment.pk))
 
 
-def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: Any, role: str) -> Connection:
+def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: Person, role: str) -> Connection:
     """Create a non-hosting connection and attach it to every production environment that lacks this role."""
     with transaction.atomic():
         connection = _create_connection(organisation, choice, by)
@@ -51,7 +49,7 @@ def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: 
     return connections.check(connection, by=by)
 
 
-def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Any) -> Connection:
+def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Person) -> Connection:
     return connections.connect(
         organisation,
         by=by,

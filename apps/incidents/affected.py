@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from django.db import transaction
 
+from apps.accounts.actors import Actor
 from apps.deployments.models import Part
 from apps.incidents import events
 from apps.incidents.models import Affected, Client, Incident
@@ -24,7 +25,7 @@ class AffectedNames(NamedTuple):
 
 @transaction.atomic
 def mark_affected(
-    incident: Incident, *, by: Any, parts: Sequence[Part] | None = None, clients: Sequence[Client] | None = None
+    incident: Incident, *, by: Actor, parts: Sequence[Part] | None = None, clients: Sequence[Client] | None = None
 ) -> Incident:
     """Replace the lists of affected components and clients. A list that is None is left unchanged.
 

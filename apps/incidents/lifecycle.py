@@ -9,6 +9,7 @@ from typing import Any
 from django.db import connection, transaction
 
 from apps.accounts import form_posts
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
 from apps.approvals.rules.slots import join_names
 from apps.deployments.models import Deployment, Environment, Part, Service
@@ -19,7 +20,7 @@ from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState, transition
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
@@ -28,7 +29,7 @@ from apps.timeline.exceptions import ApplicationError, InvalidInputError
 def declare(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     title: str,
     severity: str,
     service: Service,
@@ -97,7 +98,7 @@ def take_command(incident: Incident, *, by: Person) -> Incident:
 
 
 @transaction.atomic
-def assign_command(incident: Incident, *, by: Any, commander: Person) -> Incident:
+def assign_command(incident: Incident, *, by: Principal, commander: Person) -> Incident:
     """Set the incident lead, even after the incident is resolved.
 
     Raises `ForbiddenError`, or `InvalidInputError` if `commander` may not lead it.
@@ -116,7 +117,7 @@ def assign_command(incident: Incident, *, by: Any, commander: Person) -> Inciden
 
 @transaction.atomic
 def change_severity(
-    incident: Incident, *, by: Any, severity: str, reason: str = "", judged_with: Sequence[Person] = ()
+    incident: Incident, *, by: Actor, severity: str, reason: str = "", judged_with: Sequence[Person] = ()
 ) -> Incident:
     """Set the severity, with a reason and the people who assessed it with `by`. Also allowed once resolved.
 
@@ -153,7 +154,7 @@ def change_severity(
 
 
 @transaction.atomic
-def set_privacy_risk(incident: Incident, *, by: Person, at_risk: bool, reason: str = "") -> Incident:
+def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason: str = "") -> Incident:
     """Set whether personal data or compliance is at risk, which can change who must approve a rollback."""
     incident = _lock_active(incident)
     may_lead(by, incident).raise_if_denied()
@@ -174,7 +175,7 @@ def set_privacy_risk(incident: Incident, *, by: Person, at_risk: bool, reason: s
 
 
 @transaction.atomic
-def identify(incident: Incident, *, by: Person, suspect: Deployment | None = None, reason: str = "") -> Incident:
+def identify(incident: Incident, *, by: Principal, suspect: Deployment | None = None, reason: str = "") -> Incident:
     """Mark the cause as identified, optionally naming the suspect release.
 
     The suspect can be changed later, even after the incident is resolved.
@@ -201,7 +202,7 @@ def identify(incident: Incident, *, by: Person, suspect: Deployment | None = Non
 
 
 @transaction.atomic
-def start_recovery(incident: Incident, *, by: Any = SYSTEM) -> Incident:
+def start_recovery(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to ROLLING_BACK. Called in the transaction that starts the rollback. Idempotent."""
     incident = _lock(incident)
     if incident.state == IncidentState.ROLLING_BACK:
@@ -213,7 +214,7 @@ def start_recovery(incident: Incident, *, by: Any = SYSTEM) -> Incident:
 
 
 @transaction.atomic
-def halt_recovery(incident: Incident, *, reason: str, by: Any = SYSTEM) -> Incident:
+def halt_recovery(incident: Incident, *, reason: str, by: Person | System = SYSTEM) -> Incident:
     """Move the incident back to IDENTIFIED after its rollback failed or was cancelled.
 
     A person decides what is next.
@@ -228,7 +229,7 @@ def halt_recovery(incident: Incident, *, reason: str, by: Any = SYSTEM) -> Incid
 
 
 @transaction.atomic
-def start_monitoring(incident: Incident, *, by: Any = SYSTEM) -> Incident:
+def start_monitoring(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to MONITORING after its rollback succeeded."""
     incident = _lock(incident)
     if incident.state != IncidentState.ROLLING_BACK:
@@ -240,7 +241,7 @@ def start_monitoring(incident: Incident, *, by: Any = SYSTEM) -> Incident:
 
 
 @transaction.atomic
-def resolve(incident: Incident, *, by: Person, note: str = "", anyway: bool = False) -> Incident:
+def resolve(incident: Incident, *, by: Principal, note: str = "", anyway: bool = False) -> Incident:
     """Resolve the incident. Stakeholders see the resolution; the note is internal.
 
     Raises `ApplicationError` while a rollback is running, while something that a rollback enabled is still on, or while
@@ -276,7 +277,7 @@ def resolve(incident: Incident, *, by: Person, note: str = "", anyway: bool = Fa
 
 
 @transaction.atomic
-def reopen(incident: Incident, *, by: Any, reason: str) -> Incident:
+def reopen(incident: Incident, *, by: Principal, reason: str) -> Incident:
     """Reopen a resolved incident as the same incident. The reason is internal.
 
     Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError`.
@@ -304,7 +305,7 @@ def reopen(incident: Incident, *, by: Any, reason: str) -> Incident:
 
 
 @transaction.atomic
-def close(incident: Incident, *, by: Person, reason: str = "") -> Incident:
+def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     """Close a resolved incident. With open follow-ups it needs a reason, which is logged along with them.
 
     Idempotent. Raises `ForbiddenError`, or `ApplicationError` listing the open follow-ups.

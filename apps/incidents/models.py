@@ -5,6 +5,7 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.urls import reverse
 
+from apps.accounts.actors import Principal
 from apps.accounts.visibility import filter_visible_to
 from apps.approvals.rules.vocabulary import get_incident_impacts
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
@@ -55,7 +56,7 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         """Incidents that are not resolved."""
         return self.exclude(state="resolved")
 
-    def visible_to(self, person: object) -> "IncidentQuerySet":
+    def visible_to(self, person: Principal) -> "IncidentQuerySet":
         """Incidents of the person's organisation that they may see."""
         return filter_visible_to(self, person)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import DECLARE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
@@ -11,12 +12,12 @@ from apps.incidents.models import Incident
 from apps.timeline.exceptions import PermissionResult
 
 
-def may_declare(by: Any, environment: Any = None) -> PermissionResult:
+def may_declare(by: Actor, environment: Any = None) -> PermissionResult:
     """Check whether `by` may declare an incident in the environment, or in any environment if none is given."""
     return may_in_any_scope(by, DECLARE) if environment is None else may(by, DECLARE, environment)
 
 
-def may_lead(by: Any, incident: Incident) -> PermissionResult:
+def may_lead(by: Actor, incident: Incident) -> PermissionResult:
     """Check whether `by` may change the incident's severity, state, lead and notes."""
     return may(by, DECLARE, incident)
 
@@ -27,6 +28,6 @@ def may_read_audit_log(request: Request) -> PermissionResult:
     return may(actor, SEE_INTERNAL) if may(actor, SEE) else may(actor, SEE)
 
 
-def can_see_internal(by: Any, incident: Incident | None = None) -> bool:
+def can_see_internal(by: Actor, incident: Incident | None = None) -> bool:
     """Return True if `by` sees more than the status page of this incident, or of any incident if none is given."""
     return bool(may_in_any_scope(by, SEE_INTERNAL) if incident is None else may(by, SEE_INTERNAL, incident))

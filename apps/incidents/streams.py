@@ -8,6 +8,7 @@ from typing import Any
 from django.db.models import Prefetch
 from django.http import HttpResponse, StreamingHttpResponse
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -26,7 +27,7 @@ ANONYMOUS_ITEM_TOPICS = ("told-items", "public-items")
 ITEM_TOPICS = {INTERNAL: "incident-items", EXTERNAL: "incident-items-for-outsiders"}
 
 
-def get_audience(by: Any, incident: Incident) -> str:
+def get_audience(by: Principal, incident: Incident) -> str:
     """Return the actor's audience for an incident, internal or external. An audience shares one rendering."""
     return INTERNAL if can_see_internal(by, incident) else EXTERNAL
 
@@ -52,7 +53,7 @@ def apply_corrections(event: Event) -> Event:
     return event
 
 
-def item_stream(incident: Incident, by: Any, after: int) -> StreamingHttpResponse:
+def item_stream(incident: Incident, by: Principal, after: int) -> StreamingHttpResponse:
     """Return a stream of the incident's events as JSON, starting after the sequence number `after`."""
     audience, incident_id = get_audience(by, incident), incident.pk
     topic = stream.Topic(incident.organisation_id, ITEM_TOPICS[audience], str(incident_id), audience)
@@ -111,7 +112,7 @@ def overview_poll(request: Request, topic_name: str) -> HttpResponse:
     return _render_topic(topic_name, request.organisation.pk, INTERNAL + get_internal_visibility(request.person).key)
 
 
-def build_access_check(by: Any, audience: str, subject: Any) -> Callable[[], bool]:
+def build_access_check(by: Principal, audience: str, subject: Any) -> Callable[[], bool]:
     """Return a callback that checks whether the person is still active and may see `subject` as this audience."""
     return _build_recheck(
         by, lambda person: can_see(person, subject) and (audience == EXTERNAL or can_see_internal(person, subject))
@@ -124,7 +125,7 @@ def _render_topic(topic_name: str, key: Any, audience: str) -> HttpResponse:
     return HttpResponse(render(str(key), audience))
 
 
-def _build_recheck(by: Any, condition: Callable[[Person], bool]) -> Callable[[], bool]:
+def _build_recheck(by: Principal, condition: Callable[[Person], bool]) -> Callable[[], bool]:
 
     def is_allowed() -> bool:
         if not isinstance(by, Person):

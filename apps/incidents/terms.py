@@ -7,6 +7,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Actor
 from apps.accounts.models import Organisation
 from apps.accounts.parsing.whitespace import excerpt, normalise_whitespace
 from apps.accounts.permission_codes import ADMINISTER
@@ -92,7 +93,7 @@ def parse_severity_filter(organisation_id: Any, text: str | None) -> str | None:
 def define_severity(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     severity: str,
     name: str = "",
     meaning: str = "",
@@ -129,7 +130,7 @@ def list_clients(organisation_id: Any) -> list[Client]:
 
 
 @transaction.atomic
-def set_clients(organisation: Organisation, *, by: Any, names: Sequence[str]) -> list[Client]:
+def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) -> list[Client]:
     """Replace the organisation's list of clients. Removed clients are retired and stay on past incidents.
 
     Names are case-insensitive, and the first spelling wins. Raises `ForbiddenError` or `InvalidInputError`.

@@ -7,6 +7,7 @@ from typing import Any
 
 from django import forms
 
+from apps.accounts.models import Person
 from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.visibility import get_internal_visibility
@@ -29,7 +30,7 @@ class MetricFilterForm(forms.Form):
     severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "Any severity"), *Severity.choices])
     playbook = PickerField(label="Playbook", required=False, empty="Any playbook", by_value=True)
 
-    def __init__(self, data: Mapping[str, Any], *, person: Any) -> None:
+    def __init__(self, data: Mapping[str, Any], *, person: Person) -> None:
         super().__init__(data)
         self.person = person
         bind_pickers(

@@ -9,6 +9,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS
 from apps.accounts.permissions import may
@@ -31,7 +32,7 @@ class MetricTarget:
     source: str
 
 
-def may_set_targets(by: Any) -> PermissionResult:
+def may_set_targets(by: Principal) -> PermissionResult:
     """Check whether `by` may change the targets. Playbooks define targets too, so it takes the same permission."""
     return may(by, PUBLISH_PLAYBOOKS)
 
@@ -57,7 +58,9 @@ def get_effective_targets(organisation: Organisation, playbook_slug: str = "") -
 
 
 @transaction.atomic
-def set_targets(organisation: Organisation, *, by: Any, targets: Mapping[str, float | None]) -> dict[str, MetricTarget]:
+def set_targets(
+    organisation: Organisation, *, by: Principal, targets: Mapping[str, float | None]
+) -> dict[str, MetricTarget]:
     """Set the organisation's targets by metric name. None restores the default; omitted metrics are unchanged.
 
     Idempotent. Raises `ForbiddenError` or `InvalidInputError`.

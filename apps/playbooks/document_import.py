@@ -9,7 +9,7 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.playbooks import lifecycle, permissions
 from apps.playbooks.documents.categories import BlockCategory
 from apps.playbooks.documents.commands import is_suggestion_key
@@ -27,7 +27,7 @@ MIN_SHARED_LINE_RATIO = 0.5  # below this, two documents with the same name are 
 
 
 @transaction.atomic
-def create_from_upload(organisation: Organisation, *, by: Any, data: bytes, name: str = "") -> Document:
+def create_from_upload(organisation: Organisation, *, by: Person, data: bytes, name: str = "") -> Document:
     """Store a document and create a draft playbook for each of its procedures.
 
     A playbook imported from an earlier version of the document gets a new draft; the slugs of other playbooks are never
@@ -44,7 +44,7 @@ def create_from_upload(organisation: Organisation, *, by: Any, data: bytes, name
 
 
 @transaction.atomic
-def correct(document: Document, *, by: Any, line: int, correction: str) -> Document:
+def correct(document: Document, *, by: Person, line: int, correction: str) -> Document:
     """Reassign the block that starts at `line` to another section, a person or the portal, and rebuild the drafts.
 
     Raises `ForbiddenError`, `InvalidInputError` for an unknown correction, or `ApplicationError` if a draft has since
@@ -103,7 +103,7 @@ def _parse_or_raise(data: bytes, corrections: Mapping[int, str], error_suffix: s
         raise InvalidInputError(f"{error} {error_suffix}", code="invalid_document", field="document") from error
 
 
-def _sync_drafts(document: Document, imported: ImportResult, *, by: Any) -> None:
+def _sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> None:
     """Create, update or discard the draft of each procedure, and store the outcome of every line."""
     previous_drafts: Mapping[str, Any] = document.account.get("drafts", {})
     revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}

@@ -8,7 +8,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Max
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import Question
 from apps.playbooks import events, library, permissions, publication, review, upkeep
@@ -21,7 +21,7 @@ from apps.playbooks.models import Document, Playbook, Revision
 from apps.playbooks.publication import Justifications
 from apps.playbooks.states import RevisionState, transition
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 RESERVED_SLUGS = {"new", "preview", "drafts", "documents", "findings"}  # they would shadow URL routes
@@ -29,7 +29,9 @@ MAX_COMMENT_LENGTH = 2000
 
 
 @transaction.atomic
-def create_draft(organisation: Organisation, *, by: Any, content: str, document: Document | None = None) -> Revision:
+def create_draft(
+    organisation: Organisation, *, by: Person | System, content: str, document: Document | None = None
+) -> Revision:
     """Store content as a new draft, optionally linked to an imported document. The first draft creates the playbook.
 
     Raises `ForbiddenError` or `InvalidInputError`.
@@ -47,7 +49,7 @@ def create_draft(organisation: Organisation, *, by: Any, content: str, document:
 
 
 @transaction.atomic
-def revise(revision: Revision, *, by: Any, content: str, edits: int) -> Revision:
+def revise(revision: Revision, *, by: Person, content: str, edits: int) -> Revision:
     """Update a draft, using `edits` as an optimistic lock. A change withdraws any open review request.
 
     Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` with the difference if the draft was saved
@@ -74,7 +76,12 @@ def revise(revision: Revision, *, by: Any, content: str, edits: int) -> Revision
 
 @transaction.atomic
 def publish(
-    revision: Revision, *, by: Any, comment: str, edits: int | None = None, justifications: Justifications | None = None
+    revision: Revision,
+    *,
+    by: Person | System,
+    comment: str,
+    edits: int | None = None,
+    justifications: Justifications | None = None,
 ) -> Revision:
     """Publish a draft as the revision that new plans use. Runs in progress keep their revision.
 
@@ -105,7 +112,7 @@ def publish(
     return _publish(playbook, revision, definition, by=by)
 
 
-def on_publication_granted(approval_request: Question, by: Any) -> None:
+def on_publication_granted(approval_request: Question, by: Person | System) -> None:
     """Publish the approved revision on behalf of the requester, in the transaction of the deciding vote."""
     unlocked_revision = Revision.objects.select_related("playbook").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
@@ -122,7 +129,7 @@ def on_publication_granted(approval_request: Question, by: Any) -> None:
 
 
 @transaction.atomic
-def restore(revision: Revision, *, by: Any) -> Revision:
+def restore(revision: Revision, *, by: Person) -> Revision:
     """Copy an earlier revision into a new draft. Raises `ForbiddenError`."""
     permissions.may_edit(by, revision).raise_if_denied()
     playbook = _lock_playbook(revision.playbook)
@@ -134,7 +141,7 @@ def restore(revision: Revision, *, by: Any) -> Revision:
 
 
 @transaction.atomic
-def discard(revision: Revision, *, by: Any) -> Playbook:
+def discard(revision: Revision, *, by: Person) -> Playbook:
     """Delete a draft. Published revisions cannot be deleted. Raises `ForbiddenError` or `ApplicationError`."""
     permissions.may_edit(by, revision).raise_if_denied()
     open_requests = review.lock_open_requests(revision)
@@ -177,7 +184,7 @@ def build_slug_mismatch_error(playbook: Playbook) -> InvalidInputError:
     return InvalidInputError(f"The slug stays “{playbook.slug}”; another slug is another playbook.", field="slug")
 
 
-def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, by: Any) -> Revision:
+def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, by: Person | System) -> Revision:
     transition(revision, RevisionState.PUBLISHED, by=by)
     _set_published_revision(playbook, revision, definition)
     details: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
@@ -187,7 +194,9 @@ def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, 
     return revision
 
 
-def publish_built_in(organisation: Organisation, content: str, definition: Definition, *, by: Any) -> Playbook | None:
+def publish_built_in(
+    organisation: Organisation, content: str, definition: Definition, *, by: Person | System
+) -> Playbook | None:
     """Publish a built-in playbook as revision 1. Return None if the organisation already has that slug."""
     with transaction.atomic():
         playbook = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
@@ -225,7 +234,7 @@ def _lock_playbook(playbook: Playbook) -> Playbook:
 
 
 def _create_revision(
-    playbook: Playbook, *, by: Any, content: str, definition: Definition, document: Document | None = None
+    playbook: Playbook, *, by: Person | System, content: str, definition: Definition, document: Document | None = None
 ) -> Revision:
     latest_number = playbook.revisions.aggregate(newest=Max("number"))["newest"] or 0
     return Revision.objects.create(

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.timeline.exceptions import PermissionResult
 
 
-def may_read(by: Any) -> PermissionResult:
+def may_read(by: Actor) -> PermissionResult:
     """Require internal access anywhere. API clients with read or write scope have it, to discover available plans."""
     return may_in_any_scope(by, SEE_INTERNAL)
 
 
-def may_edit(by: Any, subject: Any = None) -> PermissionResult:
+def may_edit(by: Actor, subject: Any = None) -> PermissionResult:
     """Check whether `by` may write drafts."""
     return may(by, EDIT_PLAYBOOKS, subject)
 
 
-def may_publish(by: Any, subject: Any = None) -> PermissionResult:
+def may_publish(by: Actor, subject: Any = None) -> PermissionResult:
     """Check whether `by` may publish. It is a separate permission because it determines what the next rollback does."""
     return may(by, PUBLISH_PLAYBOOKS, subject)

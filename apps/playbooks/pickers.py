@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db.models import F, QuerySet
 
+from apps.accounts.models import Person
 from apps.accounts.pickers.picker import QuerySetPicker
 from apps.playbooks.library import get_available, get_playbooks
 from apps.playbooks.models import Playbook
@@ -23,12 +22,12 @@ class PlaybookPicker(QuerySetPicker):
         return self.rows.order_by(F("last_used_at").desc(nulls_last=True), "name")
 
 
-def available_playbooks(person: Any, qualifier: str) -> PlaybookPicker:
+def available_playbooks(person: Person, qualifier: str) -> PlaybookPicker:
     """Return the playbooks that new plans may use, limited to the kind `qualifier` if it is given."""
     available = get_available(person.organisation_id)
     return PlaybookPicker(available.filter(kind=qualifier) if qualifier else available)
 
 
-def all_published_playbooks(person: Any, qualifier: str) -> PlaybookPicker:
+def all_published_playbooks(person: Person, qualifier: str) -> PlaybookPicker:
     """Return all published playbooks, including retired ones, for historical reports."""
     return PlaybookPicker(get_playbooks(person.organisation_id).filter(published__isnull=False))

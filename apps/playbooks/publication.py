@@ -6,10 +6,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from apps.accounts.models import Person
 from apps.playbooks import library, upkeep
 from apps.playbooks.linter.findings import Finding
 from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
+from apps.timeline.audit_log import System
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import InvalidInputError
 
@@ -50,7 +52,7 @@ def get_previous_justifications(playbook: Playbook) -> dict[str, StoredJustifica
 
 
 def collect_justifications(
-    revision: Revision, warnings: Iterable[Finding], justifications: Justifications, *, by: Any
+    revision: Revision, warnings: Iterable[Finding], justifications: Justifications, *, by: Person | System
 ) -> list[StoredJustification]:
     """Return a justification for every warning in stored form, reusing those of earlier revisions.
 
@@ -70,7 +72,7 @@ def collect_justifications(
     return collected
 
 
-def _build_justification(finding: Finding, reason: str, by: Any) -> StoredJustification:
+def _build_justification(finding: Finding, reason: str, by: Person | System) -> StoredJustification:
     if len(reason) > MAX_REASON_LENGTH or not reason.replace("\n", " ").replace("\r", " ").isprintable():
         raise InvalidInputError(f"A reason is plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons")
     details = {"reason": reason, "by": by.name, "at": database_now().isoformat()}

@@ -11,7 +11,7 @@ from typing import Any
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from apps.accounts.models import Role
+from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.approvals.control_changes import store_change
 from apps.approvals.models import Question, Vote
@@ -23,7 +23,7 @@ from apps.approvals.voters.slot_matching import require_other_approver
 from apps.playbooks.definition.weaker_approvals import find_weakening
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ApplicationError
 
 APPROVAL_KIND = "playbook.publish"
@@ -33,13 +33,13 @@ DUE_MINUTES = 24 * 60
 EXPIRES_MINUTES = 7 * 24 * 60
 
 
-def request_review(revision: Revision, playbook: Playbook, *, by: Any) -> Question | None:
+def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> Question | None:
     """Create an approval request for the reviewers, or for those that a stricter rule requires.
 
     Returns None if no approval is needed or SYSTEM publishes. The caller must hold the playbook's row lock. Raises
     `ApplicationError` if a request is already open or there is no other eligible approver.
     """
-    if by is SYSTEM:
+    if isinstance(by, System):
         return None
     lock_rules_shared(playbook.organisation_id)
     weakening = describe_weakening(revision, playbook)
@@ -65,13 +65,13 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Any) -> Questi
     return approval_request
 
 
-def needs_review(content: str, playbook: Playbook, *, by: Any) -> bool:
+def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
     """Return True if publishing this content would need approval from others."""
     revision = Revision(playbook=playbook, content=content)
     return not _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by).needs_no_approval
 
 
-def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Any) -> PolicyDecision:
+def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
     requirement: dict[str, Any] = {"all_of": list_reviewer_roles(revision, playbook)}
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
@@ -151,7 +151,7 @@ def lock_open_requests(revision: Revision) -> list[Question]:
     return list(get_open_requests(revision).select_for_update())
 
 
-def withdraw(approval_requests: list[Question], *, by: Any, reason: str) -> None:
+def withdraw(approval_requests: list[Question], *, by: Person, reason: str) -> None:
     """Void approval requests whose draft was changed or discarded."""
     for approval_request in approval_requests:
         lifecycle.void(approval_request, by=by, reason=reason)

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.deployments.events import ENVIRONMENT_CHANGED, ENVIRONMENT_CREATED
 from apps.deployments.models import Environment
 from apps.playbooks import library
@@ -15,7 +15,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.lifecycle import publish_built_in
 from apps.playbooks.models import Playbook
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import SYSTEM, System
 
 PLAYBOOKS_DIR = Path(__file__).resolve().parents[2] / "playbooks"
 
@@ -44,7 +44,7 @@ def load_built_in() -> tuple[BuiltInPlaybook, ...]:
     return tuple(BuiltInPlaybook(text, parse(text)) for text in texts)
 
 
-def publish_applicable(organisation: Organisation, *, by: Any = SYSTEM) -> list[Playbook]:
+def publish_applicable(organisation: Organisation, *, by: Person | System = SYSTEM) -> list[Playbook]:
     """Publish as revision 1 every applicable built-in playbook that the organisation lacks, and return those.
 
     Idempotent: an existing playbook is never changed, whatever its revision.

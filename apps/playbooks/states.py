@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import models
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.playbooks.models import Revision
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ApplicationError
 
 
@@ -24,7 +24,7 @@ TRANSITIONS: dict[RevisionState, set[RevisionState]] = {
 }
 
 
-def transition(revision: Revision, new_state: RevisionState, *, by: Any) -> None:
+def transition(revision: Revision, new_state: RevisionState, *, by: Person | System) -> None:
     """Publish a draft revision and save it. Raises `ApplicationError` for any other transition."""
     if new_state not in TRANSITIONS[RevisionState(revision.state)]:
         raise ApplicationError(f"Revision {revision.number} is already {revision.state} and cannot change any more.")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -11,11 +10,12 @@ from django.db.models import Func, Value
 from django.db.models.functions import Greatest, Least
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.playbooks import events, library, permissions
 from apps.playbooks.definition.drill_dates import get_next_drill_date
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
@@ -36,7 +36,7 @@ def record_use(playbook_id: UUID, *, ended_at: datetime, in_production: bool) ->
 
 
 @transaction.atomic
-def confirm(playbook: Playbook, *, by: Any) -> Playbook:
+def confirm(playbook: Playbook, *, by: Person) -> Playbook:
     """Record that the published revision was reviewed and is still correct, and schedule the next review.
 
     Raises `ForbiddenError` or `ApplicationError`.
@@ -94,7 +94,7 @@ MAX_REASON_LENGTH = 500
 
 
 @transaction.atomic
-def retire(playbook: Playbook, *, by: Any, reason: str) -> Playbook:
+def retire(playbook: Playbook, *, by: Person | System, reason: str) -> Playbook:
     """Retire a playbook so that it can no longer be selected.
 
     Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError` if it is already retired.
@@ -117,7 +117,7 @@ def retire(playbook: Playbook, *, by: Any, reason: str) -> Playbook:
 
 
 @transaction.atomic
-def reinstate(playbook: Playbook, *, by: Any) -> Playbook:
+def reinstate(playbook: Playbook, *, by: Person) -> Playbook:
     """Make a retired playbook available again as last published. Raises `ForbiddenError` or `ApplicationError`."""
     permissions.may_publish(by, playbook).raise_if_denied()
     playbook = _lock_playbook(playbook)

@@ -4,27 +4,28 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import ADMINISTER, OPERATE, QUERY_DATABASES, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.providers.models import Connection
 from apps.timeline.exceptions import ALLOWED, PermissionResult
 
 
-def may_connect(person: Any) -> PermissionResult:
+def may_connect(person: Actor) -> PermissionResult:
     """Allow administrators only, because a connection holds the organisation's credentials."""
     return may(person, ADMINISTER)
 
 
-def may_check(person: Any, connection: Connection) -> PermissionResult:
+def may_check(person: Actor, connection: Connection) -> PermissionResult:
     """Allow administrators and rollback operators: a check is read-only and is needed during incidents."""
     return ALLOWED if may(person, OPERATE, connection) else may(person, ADMINISTER, connection)
 
 
-def may_ask(person: Any, connection: Any) -> PermissionResult:
+def may_ask(person: Actor, connection: Any) -> PermissionResult:
     """Require a dedicated permission, because query results can contain customer data."""
     return may(person, QUERY_DATABASES, connection)
 
 
-def may_see(person: Any) -> PermissionResult:
+def may_see(person: Actor) -> PermissionResult:
     """Allow internal members and administrators, but not stakeholders."""
     return ALLOWED if may(person, SEE_INTERNAL) else may(person, ADMINISTER)

@@ -23,7 +23,7 @@ from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import transition_run
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 
@@ -87,7 +87,7 @@ def is_stale(rollback: Rollback) -> bool:
     return rollback.is_stale_in(Environment.objects.get(pk=rollback.environment_id))
 
 
-def start(approval_request: Question, by: Any) -> None:
+def start(approval_request: Question, by: Person | System) -> None:
     """Queue the run whose approval request was just granted. The database revalidates the votes."""
     rollback = lock(Rollback.objects.get(question=approval_request))
     if is_stale(rollback):
@@ -108,7 +108,7 @@ def start(approval_request: Question, by: Any) -> None:
     begin_or_enqueue(rollback, by)
 
 
-def reject(approval_request: Question, by: Any) -> None:
+def reject(approval_request: Question, by: Person) -> None:
     """Close the rollback whose approval request was rejected."""
     rollback = lock(Rollback.objects.get(question=approval_request))
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
@@ -166,7 +166,7 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     return _clear_pause(rollback, by=by, reason=reason)
 
 
-def resume_after_approval(approval_request: Question, by: Any) -> None:
+def resume_after_approval(approval_request: Question, by: Person | System) -> None:
     """Resume on the requester's behalf once the extra approval for a long pause is granted."""
     step = Step.objects.select_related("rollback").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
@@ -264,7 +264,7 @@ def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> 
     return rollback, step
 
 
-def begin_or_enqueue(rollback: Rollback, by: Any) -> None:
+def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:
     """Begin the run, or record which run it waits for. Only one run may change an environment at a time."""
     if blocking_run := environment_queue.find_blocking_run(rollback):
         record_event(
@@ -280,7 +280,7 @@ def begin_or_enqueue(rollback: Rollback, by: Any) -> None:
     begin(rollback, by)
 
 
-def begin(rollback: Rollback, by: Any) -> None:
+def begin(rollback: Rollback, by: Person | System) -> None:
     """Apply the side effects of a start: open the `during` checklists, begin incident recovery, wake a worker."""
     checklists.open_checklists(rollback, "during")
     if rollback.kind == "rollback":

@@ -27,7 +27,7 @@ from apps.timeline.ids import new_id
 from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
-    from apps.accounts.models import Person
+    from apps.accounts.actors import Principal
     from apps.deployments.models import Environment
 
 
@@ -69,7 +69,7 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
             Exists(later_runs.filter(Q(state__in=sorted(ACTIVE_STATES)) | Q(first_call_at__isnull=False)))
         )
 
-    def visible_to(self, person: Person) -> RollbackQuerySet:
+    def visible_to(self, person: Principal) -> RollbackQuerySet:
         """Rollbacks in the person's organisation that they may view."""
         return cast(RollbackQuerySet, filter_visible_to(self, person))
 

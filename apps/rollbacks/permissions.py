@@ -5,18 +5,19 @@ from __future__ import annotations
 from typing import Any
 
 from apps.accounts import permission_codes
+from apps.accounts.actors import Actor
 from apps.accounts.permissions import may
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 
-def may_propose(person: Any, environment: Any) -> PermissionResult:
+def may_propose(person: Actor, environment: Any) -> PermissionResult:
     """Check whether the person may propose a rollback of this environment."""
     return may(person, permission_codes.PROPOSE, environment)
 
 
-def may_operate(person: Any, rollback: Rollback) -> PermissionResult:
+def may_operate(person: Actor, rollback: Rollback) -> PermissionResult:
     """Check whether the person may pause, resume or cancel the run, or make decisions about its steps."""
     return may(person, permission_codes.OPERATE, rollback)
 

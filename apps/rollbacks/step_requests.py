@@ -10,12 +10,13 @@ from typing import Any
 
 from django.db.models import QuerySet
 
+from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.states import FINAL_STATES, STEP_TRANSITIONS, RollbackState
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import SYSTEM, System
 
 SKIP_KIND, ADOPT_KIND, RETRY_KIND = "rollback.skip", "rollback.adopt", "rollback.retry"
 RESUME_KIND = "rollback.resume"  # its subject is the paused run's next step
@@ -41,7 +42,7 @@ def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[
     return list(get_open_requests(steps.values_list("pk", flat=True)).select_for_update())
 
 
-def withdraw(approval_requests: Iterable[Question], *, by: Any, reason: str) -> None:
+def withdraw(approval_requests: Iterable[Question], *, by: Person | System, reason: str) -> None:
     """Void the approval requests and their votes."""
     for approval_request in approval_requests:
         lifecycle.void(approval_request, by=by, reason=reason)

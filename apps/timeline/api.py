@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from ninja import Field, Query, Router, Schema
 
 from apps.timeline import entries
@@ -20,7 +18,7 @@ class Pages(Schema):
 
 
 @router.get("/audit", response=dict, summary="The record, with the hashes that prove it")
-def list_events(request: entries.OrganisationRequest, listing: Query[Pages]) -> dict[str, Any]:
+def list_events(request: entries.OrganisationRequest, listing: Query[Pages]) -> entries.EventPage:
     """Lists events, oldest first.
 
     `hash` is the SHA-256 of the concatenation of: the previous hash, `seq`, the SHA-256 of `body`, `actor` in UTF-8,

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from datetime import datetime
-from typing import Any, Protocol
+from collections.abc import Mapping, Sequence, Set
+from datetime import date, datetime
+from typing import Protocol, TypeAlias
 from uuid import UUID
 
 from django.db import models
@@ -13,16 +14,27 @@ from django.utils import timezone
 
 from apps.timeline.audit import batch
 from apps.timeline.event_kinds import EventKind
-from apps.timeline.models import Event
+from apps.timeline.models import Event, JsonValue
 
 event_recorded = Signal()  # sent after commit; only a hint, as a sweep finds missed events
 
 
-class Actor(Protocol):
-    """A member of the organisation who performs an action."""
+# A value that `record_event` accepts as a detail. UUIDs, dates and times are stored as strings.
+DetailValue: TypeAlias = (
+    "str | int | float | UUID | date | Sequence[DetailValue] | Set[DetailValue] | Mapping[str, DetailValue] | None"
+)
 
-    pk: Any
-    name: str
+
+class EventActor(Protocol):
+    """What an event stores about its actor. The common implementations are in `apps.accounts.actors`."""
+
+    @property
+    def pk(self) -> UUID | None:
+        """The person's ID, or None for a service account or SYSTEM."""
+
+    @property
+    def name(self) -> str:
+        """The display name."""
 
 
 class System:
@@ -40,14 +52,14 @@ def record_event(
     subject: models.Model,
     /,
     *,
-    by: Any,
-    incident: Any = None,
+    by: EventActor,
+    incident: models.Model | UUID | None = None,
     occurred_at: datetime | None = None,
     visibility: str = "",
     revises: Event | None = None,
-    **details: Any,
+    **details: DetailValue,
 ) -> Event:
-    """Write an event about `subject`, attributed to `by` (a Person or SYSTEM), in the caller's transaction.
+    """Write an event about `subject`, attributed to `by`, in the caller's transaction.
 
     `incident` is the incident (or its ID) whose timeline shows the event. `details` fill the message template and are
     stored as JSON. Raises RuntimeError outside a transaction, because the event could then outlive a rolled back
@@ -87,11 +99,11 @@ def _send_signal_on_commit(event: Event) -> None:
     )
 
 
-def _get_pk(instance_or_pk: Any) -> Any:
-    return getattr(instance_or_pk, "pk", instance_or_pk)
+def _get_pk(instance_or_pk: models.Model | UUID | None) -> UUID | None:
+    return instance_or_pk.pk if isinstance(instance_or_pk, models.Model) else instance_or_pk
 
 
-def _to_json_safe(value: Any) -> Any:
+def _to_json_safe(value: object) -> JsonValue:
     """Convert to a value that JSON and Postgres both accept: no NUL, no NaN, and strings for IDs and times."""
     if isinstance(value, str):
         return _sanitise_text(value)

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, TypedDict
 
 from django.db.models import Exists, OuterRef
 from django.http import HttpRequest
 
 from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.exceptions import InvalidInputError, PermissionResult, deny
-from apps.timeline.models import Event, EventQuerySet, Visibility
+from apps.timeline.models import Event, EventQuerySet, JsonValue, Visibility
 
 DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE = 50, 200
 MAX_SEQ = 2**63 - 1
@@ -26,6 +26,46 @@ class OrganisationRequest(HttpRequest):
     """A request with the `organisation` attribute, which is set by middleware."""
 
     organisation: Any
+
+
+class SerializedSubject(TypedDict):
+    """The model name and ID of an event's subject."""
+
+    kind: str
+    id: str
+
+
+class SerializedEvent(TypedDict):
+    """A timeline item, as sent by the API and the event streams."""
+
+    seq: int | None
+    kind: str
+    occurred_at: str | None
+    recorded_at: str | None
+    actor: str
+    actor_id: str | None
+    subject: SerializedSubject
+    text: str
+    details: dict[str, JsonValue]
+    visibility: str
+
+
+class SerializedAuditEvent(SerializedEvent):
+    """An event with its hash chain fields. Hashes are hexadecimal."""
+
+    id: str
+    incident: str | None
+    revises: str | None
+    body: str | None
+    previous_hash: str
+    hash: str
+
+
+class EventPage(TypedDict):
+    """A page of events. `next` is the cursor of the next page, or None on the last page."""
+
+    items: list[SerializedEvent]
+    next: str | None
 
 
 _read_checks: list[Callable[[Any], PermissionResult]] = []
@@ -65,7 +105,7 @@ def format_timestamp(timestamp: datetime | None) -> str | None:
     return timestamp.astimezone(UTC).isoformat().replace("+00:00", "Z") if timestamp else None
 
 
-def serialize_event(event: Event) -> dict[str, Any]:
+def serialize_event(event: Event) -> SerializedEvent:
     """Serialize a timeline event for the API."""
     return {
         "seq": event.seq,
@@ -81,14 +121,14 @@ def serialize_event(event: Event) -> dict[str, Any]:
     }
 
 
-def serialize_public_event(event: Event) -> dict[str, Any]:
+def serialize_public_event(event: Event) -> SerializedEvent:
     """Serialize an event for anonymous readers. It is attributed to the organisation and names no person."""
     public_text = EVENT_KINDS[event.kind].render({**event.details, "actor": "We"}) if event.kind in EVENT_KINDS else ""
     details = {name: event.details[name] for name in PUBLIC_DETAIL_KEYS if name in event.details}
     return {**serialize_event(event), "actor": "", "actor_id": None, "text": public_text, "details": details}
 
 
-def serialize_audit_event(event: Event) -> dict[str, Any]:
+def serialize_audit_event(event: Event) -> SerializedAuditEvent:
     """Serialize an event with the fields needed to recompute its hash."""
     return {
         **serialize_event(event),
@@ -102,8 +142,8 @@ def serialize_audit_event(event: Event) -> dict[str, Any]:
 
 
 def paginate_events(
-    request: HttpRequest, events: EventQuerySet, serialize: Callable[[Event], dict[str, Any]]
-) -> dict[str, Any]:
+    request: HttpRequest, events: EventQuerySet, serialize: Callable[[Event], SerializedEvent]
+) -> EventPage:
     """Return {"items", "next"}, oldest first, after sequence number `?after=`. Raises `InvalidInputError`."""
     after = parse_int_param(request, "after", 0, MAX_SEQ)
     limit = parse_int_param(request, "limit", DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, minimum=1)

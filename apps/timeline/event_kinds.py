@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 _PLACEHOLDER_RE = re.compile(r"\{(\w+)\}")
@@ -21,7 +22,7 @@ class EventKind:
     visibility: str = "internal"
     verbose: bool = False
 
-    def render(self, values: dict[str, object]) -> str:
+    def render(self, values: Mapping[str, object]) -> str:
         """Fill in the template. A placeholder without a value is left unchanged."""
         return _PLACEHOLDER_RE.sub(lambda match: str(values.get(match[1], match[0])), self.template)
 

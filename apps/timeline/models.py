@@ -1,9 +1,13 @@
 """The audit log: append-only events, hash-chained per organisation. Written only by `audit_log.record_event`."""
 
+from typing import Any, TypeAlias
+
 from django.db import models
 from django.db.models import Q
 
 from apps.timeline.isolation.foreign_keys import FrequentRow, TenantForeignKey
+
+JsonValue: TypeAlias = "str | int | float | list[JsonValue] | dict[str, JsonValue] | None"
 
 
 class Visibility(models.TextChoices):
@@ -32,7 +36,8 @@ class Event(FrequentRow):
     seq = models.BigIntegerField(null=True, editable=False)
     kind = models.CharField(max_length=80)
     text = models.TextField()
-    details = models.JSONField(default=dict)
+    # Written as JSON values. Read as Any, because the type of each value depends on `kind`.
+    details: "models.JSONField[dict[str, JsonValue], dict[str, Any]]" = models.JSONField(default=dict)
     visibility = models.CharField(max_length=12, choices=Visibility, default=Visibility.INTERNAL)
     actor = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)
     actor_name = models.CharField(max_length=200)

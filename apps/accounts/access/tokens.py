@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts import rest_api
+from apps.accounts.actors import Actor
 from apps.accounts.events import TOKEN_CREATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER
@@ -28,7 +28,7 @@ def create_token(
     *,
     person: Person | None,
     name: str,
-    by: Any,
+    by: Actor,
     scopes: Iterable[str] = ("read",),
     expires_at: datetime | None = None,
 ) -> tuple[Token, str]:
@@ -67,7 +67,7 @@ def create_token(
 
 
 @transaction.atomic
-def revoke_token(token: Token, *, by: Any) -> Token:
+def revoke_token(token: Token, *, by: Actor) -> Token:
     """Revoke a token immediately. Allowed for its owner and for administrators."""
     token = Token.objects.select_for_update(of=["self"]).select_related("person").get(pk=token.pk)
     if by is SYSTEM or token.person_id is None or by.pk != token.person_id:

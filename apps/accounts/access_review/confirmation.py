@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import Any
 
 from django.db import transaction
 from django.db.models import Q
@@ -12,7 +11,7 @@ from django.utils import timezone
 
 from apps.accounts.access_review import listing
 from apps.accounts.events import ACCESS_REVIEWED
-from apps.accounts.models import AccessReview, Organisation
+from apps.accounts.models import AccessReview, Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.time_zones import get_organisation_time_zone
@@ -72,7 +71,7 @@ def list_changes_since(review: AccessReview) -> list[Event]:
 
 
 @transaction.atomic
-def confirm(organisation: Organisation, *, reviewed_digest: str, by: Any) -> AccessReview:
+def confirm(organisation: Organisation, *, reviewed_digest: str, by: Person) -> AccessReview:
     """Confirm the access list for the current quarter.
 
     `reviewed_digest` is the digest of the list that `by` reviewed. Raises ApplicationError if the list has changed

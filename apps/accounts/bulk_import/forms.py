@@ -9,6 +9,7 @@ from django.http import QueryDict
 
 from apps.accounts.bulk_import.importer import Importer
 from apps.accounts.bulk_import.table import MAX_SIZE_KB
+from apps.accounts.models import Person
 from apps.accounts.parsing.datetimes import DAY_FIRST, MONTH_FIRST
 
 DATE_ORDER_CHOICES = (("", ""), (DAY_FIRST, DAY_FIRST), (MONTH_FIRST, MONTH_FIRST))  # how to read 03/04/2026
@@ -25,7 +26,7 @@ class ImportForm(forms.Form):
         widget=forms.Textarea({"class": "code", "rows": 8, "spellcheck": "false"}),
     )
 
-    def __init__(self, kind: Importer, person: Any, *args: Any, **kwargs: Any) -> None:
+    def __init__(self, kind: Importer, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         if self.is_bound:  # text and options are resubmitted; the pressed button may override the date order
             self.data = cast(QueryDict, self.data).copy()

@@ -8,8 +8,9 @@ from typing import Any
 
 from django import forms
 
+from apps.accounts.actors import Principal
 from apps.accounts.bulk_import.table import Column
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.timeline.exceptions import PermissionResult
 
 
@@ -18,7 +19,7 @@ class ImportContext:
     """The actor of an import and the options that apply to all rows."""
 
     organisation: Organisation
-    by: Any
+    by: Principal
     options: Mapping[str, Any] = field(default_factory=dict)
 
     @property
@@ -58,14 +59,14 @@ class Importer:
     list_title: str  # title of the page that lists them
     list_url_name: str  # URL name of that page
     columns: Sequence[Column]
-    may: Callable[[Any], PermissionResult]
+    may: Callable[[Principal], PermissionResult]
     build_row_parser: Callable[[ImportContext], RowParser]
     save_rows: Callable[[ImportContext, Sequence[Any]], str]
     export_rows: Callable[[ImportContext], Iterable[Mapping[str, str]]]
     max_rows: int
     batch_size: int = 1000
     default_columns: Sequence[str] = ()
-    get_option_fields: Callable[[Any], Mapping[str, forms.Field]] = lambda person: {}
+    get_option_fields: Callable[[Person], Mapping[str, forms.Field]] = lambda person: {}
     accepts_calendars: bool = False
     has_dates: bool = False
     needs_recent_sign_in: bool = False  # requires reauthentication

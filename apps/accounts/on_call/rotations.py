@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.actors import Actor
 from apps.accounts.events import OVERRIDE_CREATED, OVERRIDE_ENDED, ROTATION_SET
 from apps.accounts.models import Cover, Duty, Organisation, Person, Role, Rotation, Turn
 from apps.accounts.permission_codes import ADMINISTER
@@ -24,7 +25,7 @@ MAX_OVERRIDE_DURATION = timedelta(days=60)
 MAX_OVERRIDE_LEAD_TIME = timedelta(days=366)  # a later start is probably a mistyped year
 
 
-def may_override(by: Any, rotation: Rotation) -> PermissionResult:
+def may_override(by: Person, rotation: Rotation) -> PermissionResult:
     """Check whether `by` may manage overrides: administrators and members of the rotation may."""
     return ALLOWED if rotation.turns.filter(person_id=by.pk).exists() else may(by, ADMINISTER, rotation)
 
@@ -33,7 +34,7 @@ def may_override(by: Any, rotation: Rotation) -> PermissionResult:
 def set_rotation(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     duty: str,
     people: Sequence[Person],
     role: Role | None = None,
@@ -72,7 +73,7 @@ def set_rotation(
 
 @transaction.atomic
 def create_override(
-    rotation: Rotation, *, by: Any, person: Person, starts_at: datetime, ends_at: datetime, reason: str = ""
+    rotation: Rotation, *, by: Person, person: Person, starts_at: datetime, ends_at: datetime, reason: str = ""
 ) -> Cover:
     """Put `person` on call for a period. Raises ForbiddenError, ApplicationError or InvalidInputError."""
     rotation = Rotation.objects.select_for_update(no_key=True).get(pk=rotation.pk)
@@ -110,7 +111,7 @@ def create_override(
 
 
 @transaction.atomic
-def end_override(override: Cover, *, by: Any) -> None:
+def end_override(override: Cover, *, by: Person) -> None:
     """Delete an override, so that the regular schedule applies again. Raises ForbiddenError."""
     may_override(by, override.rotation).raise_if_denied()
     record_event(OVERRIDE_ENDED, override, by=by, name=override.person.name, duty=Duty(override.rotation.duty).label)

@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 import holidays
 from django.db import transaction
 
+from apps.accounts.actors import Actor
 from apps.accounts.events import WORKING_DAYS_SET
 from apps.accounts.models import Holiday, Organisation
 from apps.accounts.permission_codes import ADMINISTER
@@ -90,7 +91,12 @@ def add_business_days(day: date, days: int, is_business_day: Callable[[date], bo
 
 @transaction.atomic
 def set_calendar(
-    organisation: Organisation, *, by: Any, region: str, closed: Sequence[tuple[date, str]], worked: Sequence[date]
+    organisation: Organisation,
+    *,
+    by: Actor,
+    region: str,
+    closed: Sequence[tuple[date, str]],
+    worked: Sequence[date],
 ) -> BusinessCalendar:
     """Set the holiday region, the additional days off and the days that are worked despite being free.
 

@@ -18,7 +18,7 @@ from apps.accounts.events import MARKED_NOT_DUPLICATE
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 MATCH_LABELS = {"mailbox": "the same mailbox", "name": "the same name"}
@@ -61,7 +61,7 @@ def list_active_pairs(organisation_id: Any) -> list[tuple[Person, Person, str]]:
 
 
 @transaction.atomic
-def mark_distinct(person: Person, other_person: Person, *, by: Any) -> PendingChange | None:
+def mark_distinct(person: Person, other_person: Person, *, by: Person | System) -> PendingChange | None:
     """Mark two accounts as different people, so that both votes count. Return the pending change, if any.
 
     A second person, who is neither of the two, must approve. Raises ForbiddenError, ApplicationError or
@@ -95,7 +95,7 @@ def mark_distinct(person: Person, other_person: Person, *, by: Any) -> PendingCh
     return None
 
 
-def apply_approved_distinction(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_distinction(by: Person, arguments: Mapping[str, Any]) -> None:
     """Mark the two accounts as distinct after a second person has approved it."""
     people = Person.objects.filter(organisation_id=by.organisation_id)
     person, other_person = people.get(pk=arguments["one"]), people.get(pk=arguments["other"])
@@ -103,7 +103,7 @@ def apply_approved_distinction(by: Any, arguments: Mapping[str, Any]) -> None:
     _save_distinction(person, other_person, by)
 
 
-def _save_distinction(person: Person, other_person: Person, by: Any) -> None:
+def _save_distinction(person: Person, other_person: Person, by: Person | System) -> None:
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     for account, counterpart in ((person, other_person), (other_person, person)):
         account.refresh_from_db(fields=["apart_from"])

@@ -7,7 +7,6 @@ blockers, and deletes the data that belongs to the person alone.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 from uuid import UUID
 
 from django.db import connection, transaction
@@ -17,7 +16,7 @@ from apps.accounts.events import PERSON_ERASED
 from apps.accounts.models import FailedSignIn, Person, User
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError
 from apps.timeline.isolation.row_security import unrestricted
 
@@ -39,7 +38,7 @@ def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
     _cleanup_hooks.append(cleanup)
 
 
-def get_denial_reason(person: Person, *, by: Any) -> str:
+def get_denial_reason(person: Person, *, by: Person | System) -> str:
     """Return why the person cannot be erased now and what to do about it, or "" if they can be."""
     if person.erased_at:
         return f"{person.name} is erased already. Nothing was changed."
@@ -60,7 +59,7 @@ def list_erased_ids() -> list[UUID]:
 
 
 @transaction.atomic
-def erase(person: Person, *, by: Any) -> Person:
+def erase(person: Person, *, by: Person | System) -> Person:
     """Permanently remove a person's name and email from all of their organisation's data.
 
     Revokes their access and deletes their user, unless it is used in another organisation. Returns the person with the

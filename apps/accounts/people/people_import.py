@@ -143,7 +143,7 @@ def _get_skip_reason(person: Person) -> str:
     return "Is here already." if person.active else "Was here before. Let them in again on their page."
 
 
-def _build_option_fields(person: Any) -> dict[str, forms.Field]:
+def _build_option_fields(person: Person) -> dict[str, forms.Field]:
     return {
         "invite": forms.BooleanField(
             label="Mail them their invitations",

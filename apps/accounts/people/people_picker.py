@@ -17,7 +17,7 @@ class PeoplePicker(QuerySetPicker):
     noun = "person"
     name_fields = (("name",), ("email",))
 
-    def __init__(self, rows: QuerySet[Person], person: Any) -> None:
+    def __init__(self, rows: QuerySet[Person], person: Person) -> None:
         super().__init__(rows.order_by("name", "email"))
         self.person = person
 
@@ -34,12 +34,12 @@ class PeoplePicker(QuerySetPicker):
         return row.email
 
 
-def active_people_picker(person: Any, context_key: str) -> PeoplePicker:
+def active_people_picker(person: Person, context_key: str) -> PeoplePicker:
     """Return a picker of the organisation's active people."""
     return PeoplePicker(_get_people(person.organisation_id).filter(active=True), person)
 
 
-def active_or_invited_picker(person: Any, context_key: str) -> PeoplePicker:
+def active_or_invited_picker(person: Person, context_key: str) -> PeoplePicker:
     """Return a picker of active people and those with a pending invitation."""
     active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)
     return PeoplePicker(_get_people(person.organisation_id).filter(active_or_invited), person)

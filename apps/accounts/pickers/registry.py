@@ -8,11 +8,12 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
+from apps.accounts.models import Person
 from apps.accounts.pickers.picker import Picker
 from apps.timeline.exceptions import NotFoundError, PermissionResult
 
-PickerFactory = Callable[[Any, str], Picker]
-PermissionCheck = Callable[[Any], PermissionResult]
+PickerFactory = Callable[[Person, str], Picker]
+PermissionCheck = Callable[[Person], PermissionResult]
 _registry: dict[str, tuple[PickerFactory, PermissionCheck]] = {}
 
 
@@ -21,7 +22,7 @@ def register_picker(name: str, factory: PickerFactory, *, permission_check: Perm
     _registry[name] = (factory, permission_check)
 
 
-def get_picker(name: str, person: Any, context_key: Any = "") -> Picker:
+def get_picker(name: str, person: Person, context_key: Any = "") -> Picker:
     """Return the named picker for a form. Each picker defines how `context_key` narrows its choices."""
     return with_search_url(name, str(context_key), _registry[name][0](person, str(context_key)))
 
@@ -32,7 +33,7 @@ def with_search_url(name: str, context_key: str, picker: Picker) -> Picker:
     return picker
 
 
-def get_authorised_picker(name: str, person: Any, context_key: str) -> Picker:
+def get_authorised_picker(name: str, person: Person, context_key: str) -> Picker:
     """Return a picker for a search request from the browser. Raises NotFoundError or ForbiddenError."""
     if name not in _registry:
         raise NotFoundError("There is no such thing here.")

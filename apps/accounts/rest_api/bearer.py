@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, cast
-from uuid import UUID
 
 from django.http import HttpRequest
 from ninja.security import HttpBearer
 
 from apps.accounts import mfa_policy, permission_codes
+from apps.accounts.actors import Principal, ServiceAccount
 from apps.accounts.models import Person, Token
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import tokens
@@ -29,17 +28,6 @@ SERVICE_PERMISSIONS_BY_SCOPE = {
         permission_codes.REGISTER_DEPLOYMENTS,
     },
 }
-
-
-@dataclass(frozen=True)
-class ServiceAccount:
-    """The actor of a service token. It can report, but never propose, approve or administer."""
-
-    name: str
-    organisation_id: UUID
-    rights: frozenset[str]
-    pk: None = None
-    active: bool = True
 
 
 class BearerAuth(HttpBearer):
@@ -90,7 +78,7 @@ def require_person(request: HttpRequest) -> Person:
     return person
 
 
-def get_actor(request: HttpRequest) -> Any:
+def get_actor(request: HttpRequest) -> Principal:
     """Return the token's person, or its ServiceAccount for a service token."""
     return cast(Request, request).actor
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 import csv
 import io
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import cast
 
 from django.db import transaction
 from django.http import HttpResponse
 
+from apps.accounts.actors import Principal
 from apps.accounts.events import FILE_DOWNLOADED
 from apps.accounts.models import Organisation, Person
 from apps.timeline.audit_log import record_event
@@ -38,9 +39,10 @@ def as_csv(columns: Sequence[str], rows: Iterable[Mapping[str, str]]) -> str:
 
 
 @transaction.atomic
-def record_download(filename: str, *, by: Any, organisation: Organisation | None = None) -> None:
+def record_download(filename: str, *, by: Principal, organisation: Organisation | None = None) -> None:
     """Record in the audit log that a person, or a service account of `organisation`, downloaded an export."""
-    record_event(FILE_DOWNLOADED, organisation or by, by=by, name=filename)
+    subject = organisation or cast(Person, by)  # callers pass `organisation` for a service account
+    record_event(FILE_DOWNLOADED, subject, by=by, name=filename)
 
 
 def unescape_cell(cell: str) -> str:

@@ -8,6 +8,7 @@ from django.core.exceptions import ObjectDoesNotExist, ValidationError
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 
+from apps.accounts.actors import Principal
 from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_visible_to
 from apps.timeline.exceptions import InvalidInputError, NotFoundError
@@ -38,13 +39,13 @@ def resolve_reference(
     return row
 
 
-def get_viewer(request: HttpRequest) -> Any:
+def get_viewer(request: HttpRequest) -> Principal:
     """Return the actor whose visibility applies: the signed-in person, or the token's person or service account."""
     return getattr(request, "actor", None) or cast(Request, request).person
 
 
 def _find_visible(
-    model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Any, lookup: dict[str, Any]
+    model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Principal, lookup: dict[str, Any]
 ) -> ModelT | None:
     if any(isinstance(value, str) and not value.isprintable() for value in lookup.values()):
         return None

@@ -18,7 +18,7 @@ from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role
 from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.permissions import may
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 MAX_SUBSTITUTES = 10
@@ -26,7 +26,13 @@ MAX_SUBSTITUTES = 10
 
 @transaction.atomic
 def create_role(
-    organisation: Organisation, *, name: str, by: Any, slug: str = "", duties: str = "", rights: Iterable[str] = ()
+    organisation: Organisation,
+    *,
+    name: str,
+    by: Person | System,
+    slug: str = "",
+    duties: str = "",
+    rights: Iterable[str] = (),
 ) -> Role:
     """Create a role without holders. Raises InvalidInputError for a duplicate slug or an unknown permission."""
     may(by, ADMINISTER, organisation).raise_if_denied()
@@ -46,7 +52,7 @@ def create_role(
 
 
 @transaction.atomic
-def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by: Any) -> Role:
+def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by: Person | System) -> Role:
     """Set a role's name, duties and organisation-wide permissions, effective from each holder's next request.
 
     Raises ApplicationError if no administrator would remain. If added permissions need a second approval, nothing
@@ -68,14 +74,14 @@ def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by
     return role if request_second_approval(change, by=by) else _apply_change(role, name, duties, rights, by)
 
 
-def apply_approved_change(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
     """Change the role after a second person has approved it."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
     _apply_change(role, arguments["name"], arguments["duties"], arguments["rights"], by)
 
 
-def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by: Any) -> Role:
+def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by: Person | System) -> Role:
     old_name, role.name, role.duties = role.name, name.strip(), duties.strip()
     old_permissions, role.rights = set(role.rights), _clean_permissions(rights, ALL_PERMISSIONS)
     _validate_role(role)
@@ -98,7 +104,7 @@ def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by:
 
 
 @transaction.atomic
-def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Any) -> Grant | None:
+def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | System) -> Grant | None:
     """Set a role's additional permissions in `target`, a service or an environment.
 
     An empty list deletes the grant and returns None. If added permissions need a second approval, the grant is returned
@@ -123,7 +129,7 @@ def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Any) -> Gra
     return grant if request_second_approval(change, by=by) else _apply_grant(role, scope_field, target, rights, by)
 
 
-def apply_approved_grant(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     """Set the scoped permissions after a second person has approved them."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
@@ -134,7 +140,7 @@ def apply_approved_grant(by: Any, arguments: Mapping[str, Any]) -> None:
     _apply_grant(role, arguments["place"], target, arguments["rights"], by)
 
 
-def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str], by: Any) -> Grant | None:
+def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str], by: Person | System) -> Grant | None:
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
         organisation_id=role.organisation_id, role=role, **{scope_field: target}
     )
@@ -157,7 +163,7 @@ def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str
 
 
 @transaction.atomic
-def set_substitutes(role: Role, people: Sequence[Person], *, by: Any) -> Role:
+def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System) -> Role:
     """Set the ordered substitutes who fill the role's approver slot if its holders do not respond in time.
 
     An empty list removes them all. Existing approval requests keep their original substitutes. Adding a substitute
@@ -187,7 +193,7 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Any) -> Role:
     return role if request_second_approval(change, by=by) else _replace_substitutes(role, substitutes, by)
 
 
-def apply_approved_substitutes(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_substitutes(by: Person, arguments: Mapping[str, Any]) -> None:
     """Set the approved substitutes, skipping any who have since been deactivated."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
@@ -199,7 +205,7 @@ def apply_approved_substitutes(by: Any, arguments: Mapping[str, Any]) -> None:
     )
 
 
-def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Any) -> Role:
+def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person | System) -> Role:
     Substitute.objects.filter(role=role).delete()
     Substitute.objects.bulk_create(
         Substitute(organisation_id=role.organisation_id, role=role, person=person, position=position)
@@ -225,7 +231,7 @@ def _get_effective_gain(role: Role, rights: Iterable[str]) -> frozenset[str]:
     )
 
 
-def _get_role_from_arguments(by: Any, arguments: Mapping[str, Any]) -> Role:
+def _get_role_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Role:
     role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
     if role is None:
         raise ApplicationError("The role is gone. Nothing was changed.")

@@ -8,6 +8,7 @@ from typing import Any
 from django.db import IntegrityError, transaction
 
 from apps.accounts import lifecycle
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.events import GROUP_CLAIM_OVERAGE, GROUP_MAPPED, GROUP_SYNC_SKIPPED, GROUP_UNMAPPED
 from apps.accounts.grants import get_role_permissions
@@ -21,7 +22,7 @@ PROVIDER = "oidc"  # an installation has a single SSO provider
 
 
 @transaction.atomic
-def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Any) -> GroupMapping | None:
+def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Actor) -> GroupMapping | None:
     """Assign `role` to the members of `group` from their next sign-in.
 
     Return None if a second approval is needed first. Raises InvalidInputError for a duplicate mapping.
@@ -42,7 +43,7 @@ def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Any) 
     return None if request_second_approval(change, by=by) else _create_mapping(organisation, group_name, role, by)
 
 
-def apply_approved_mapping(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_mapping(by: Person, arguments: Mapping[str, Any]) -> None:
     """Create the mapping after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
@@ -51,7 +52,7 @@ def apply_approved_mapping(by: Any, arguments: Mapping[str, Any]) -> None:
     _create_mapping(by.organisation, arguments["group"], role, by)
 
 
-def _create_mapping(organisation: Organisation, group_name: str, role: Role, by: Any) -> GroupMapping:
+def _create_mapping(organisation: Organisation, group_name: str, role: Role, by: Actor) -> GroupMapping:
     try:
         with transaction.atomic():
             mapping = GroupMapping.objects.create(
@@ -64,7 +65,7 @@ def _create_mapping(organisation: Organisation, group_name: str, role: Role, by:
 
 
 @transaction.atomic
-def remove_mapping(mapping: GroupMapping, *, by: Any) -> None:
+def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     """Delete a mapping. If no other group maps to the role, revoke all of its SSO assignments immediately."""
     may(by, ADMINISTER, mapping).raise_if_denied()
     role = mapping.role
@@ -103,7 +104,7 @@ def parse_group_claim(claim: Any) -> frozenset[str]:
     return frozenset(group for group in entries if isinstance(group, str))
 
 
-def _revoke_sso_role(person: Person, role: Role, by: Any) -> None:
+def _revoke_sso_role(person: Person, role: Role, by: Actor) -> None:
     """Revoke an SSO-assigned role. If that would remove the last administrator, keep it and record an event."""
     try:
         with transaction.atomic():

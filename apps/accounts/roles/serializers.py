@@ -10,13 +10,14 @@ from django.db.models import Q, QuerySet, TextField
 from django.db.models.functions import Cast
 from django.urls import reverse
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.visibility import can_see
 
 
-def person_as_json(person: Person, viewer: Any) -> dict[str, Any]:
+def person_as_json(person: Person, viewer: Principal) -> dict[str, Any]:
     """Serialize a person. The phone number is included only for the person and for viewers with SEE_INTERNAL."""
     show_phone = viewer.pk == person.pk or may_in_any_scope(viewer, SEE_INTERNAL)
     return {
@@ -41,7 +42,7 @@ def annotate_holder_ids(roles: QuerySet[Role]) -> QuerySet[Role]:
     return roles.annotate(holder_ids=holder_ids)
 
 
-def role_as_json(role: Any, viewer: Any) -> dict[str, Any]:
+def role_as_json(role: Any, viewer: Principal) -> dict[str, Any]:
     """Serialize a role from `annotate_holder_ids`, omitting grants in scopes that `viewer` cannot see."""
     return {
         "id": str(role.pk),

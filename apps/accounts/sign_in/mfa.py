@@ -23,7 +23,7 @@ from apps.accounts.models import Membership, Person, User
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.sessions import list_active_people
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError
 
 TOTP_LABEL = "an authenticator app"
@@ -129,7 +129,7 @@ def regenerate_recovery_codes(request: HttpRequest) -> list[str]:
 
 
 @transaction.atomic
-def reset_factors(person: Person, *, by: Any) -> None:
+def reset_factors(person: Person, *, by: Person | System) -> None:
     """Delete all MFA factors of a person who lost them, and sign them out. The password is unchanged.
 
     Not allowed if the user is in another organisation, because the factors protect that one too.

@@ -54,13 +54,13 @@ def set_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Org
     return _save_enabled(organisation, by=by, allowed=allowed)
 
 
-def apply_approved_enable(by: Any, arguments: Mapping[str, Any]) -> None:
+def apply_approved_enable(by: Person, arguments: Mapping[str, Any]) -> None:
     """Enable break-glass after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     _save_enabled(_lock_organisation(by.organisation_id), by=by, allowed=True)
 
 
-def _save_enabled(organisation: Organisation, *, by: Any, allowed: bool) -> Organisation:
+def _save_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Organisation:
     organisation.break_glass_allowed = allowed
     organisation.save(update_fields=["break_glass_allowed"])
     record_event(events.BREAK_GLASS_ENABLED if allowed else events.BREAK_GLASS_DISABLED, organisation, by=by)

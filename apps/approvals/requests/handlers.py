@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from apps.accounts.models import Person
 from apps.approvals.models import Question
+from apps.timeline.audit_log import System
 from apps.timeline.clock import database_now
 
 
@@ -26,8 +27,8 @@ class DecisionHandlers:
     True if the requester may start it under break-glass.
     """
 
-    granted: Callable[[Question, Any], None]
-    rejected: Callable[[Question, Any], None] | None = None
+    granted: Callable[[Question, Person | System], None]
+    rejected: Callable[[Question, Person], None] | None = None
     expired: Callable[[Question], None] | None = None
     facts: Callable[[Question], Sequence[Fact]] | None = None
     consumes_votes: bool = True
@@ -40,8 +41,8 @@ DECISION_HANDLERS: dict[str, DecisionHandlers] = {}
 def register_decision_handlers(
     kind: str,
     *,
-    granted: Callable[[Question, Any], None],
-    rejected: Callable[[Question, Any], None] | None = None,
+    granted: Callable[[Question, Person | System], None],
+    rejected: Callable[[Question, Person], None] | None = None,
     expired: Callable[[Question], None] | None = None,
     facts: Callable[[Question], Sequence[Fact]] | None = None,
     consumes_votes: bool = True,

@@ -36,7 +36,7 @@ from apps.approvals.requests.votes import StaleRequestError, vote
 from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_holdings
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import EventActor, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.ids import new_id
 
@@ -92,7 +92,7 @@ def request_approval(
     ladder: Sequence[Mapping[str, Any]] = (),
     told_after: Sequence[str] = (),
     told_within_minutes: float = 60,
-    by: Any = None,
+    by: Person | System | None = None,
     waits: bool = False,
     causes: Mapping[str, str] | None = None,
 ) -> Question:
@@ -205,7 +205,7 @@ def _schedule_follow_ups(
 
 
 @transaction.atomic
-def void(approval_request: Question, *, by: Any, reason: str) -> None:
+def void(approval_request: Question, *, by: EventActor, reason: str) -> None:
     """Cancel an open request and its votes, because the subject has changed or is no longer wanted."""
     approval_request = Question.objects.select_for_update().get(pk=approval_request.pk)
     if approval_request.state != "open":

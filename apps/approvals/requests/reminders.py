@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
 from django.db import transaction
 
@@ -17,7 +16,7 @@ from apps.approvals import events
 from apps.approvals.models import Question, Seat
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.models import Event
@@ -86,7 +85,7 @@ def remind(approval_request: Question, *, by: Person, slot_position: int | None 
     return record_reminder(approval_request, open_slots, by=by)
 
 
-def record_reminder(approval_request: Question, open_slots: Sequence[Seat], *, by: Any) -> str:
+def record_reminder(approval_request: Question, open_slots: Sequence[Seat], *, by: Person | System) -> str:
     """Record the reminder event, which triggers the notifications, and return the names of the roles."""
     missing_roles = _format_slot_roles(approval_request, open_slots)
     record_event(

@@ -39,7 +39,7 @@ def get_approvers(organisation_id: Any, roles: Iterable[str] | None = None) -> Q
     return _get_people_with_login(organisation_id).filter(role_filter).distinct().order_by("name")
 
 
-def participant_picker(person: Any, context_key: str) -> PeoplePicker:
+def participant_picker(person: Person, context_key: str) -> PeoplePicker:
     """Return a picker of the participants in the person's organisation."""
     participants = Person.objects.filter(pk__in=get_participants(person.organisation_id).values("pk"))
     return PeoplePicker(participants, person)

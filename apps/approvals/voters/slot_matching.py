@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from apps.accounts.models import RoleHolding
+from apps.accounts.models import Person, RoleHolding
 from apps.approvals.models import Question
 from apps.approvals.rules.slots import expand_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
 from apps.timeline.exceptions import ApplicationError
 
 
-def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any], *, by: Any, advice: str) -> None:
+def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any], *, by: Person, advice: str) -> None:
     """Raise ApplicationError unless a person other than `by` holds a role listed in `requirement`.
 
     Also raises if `requirement` lists no roles. `advice` is appended to the error message.

@@ -147,7 +147,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
 
 
 @transaction.atomic
-def unlink_account(account: ChatAccount, *, by: Any) -> ChatAccount:
+def unlink_account(account: ChatAccount, *, by: Person) -> ChatAccount:
     """Unlink a chat account. Only its owner or an administrator may do so. Idempotent."""
     account = ChatAccount.objects.select_for_update(of=["self"]).get(pk=account.pk)
     if account.person_id != by.pk and not may(by, ADMINISTER):

@@ -9,6 +9,7 @@ from uuid import uuid4
 from django.db import transaction
 from django.db.models import Q
 
+from apps.accounts.actors import Principal
 from apps.communications import events
 from apps.communications.models import Counterpart, Notice, Route
 from apps.communications.permissions import may_post_update
@@ -28,7 +29,7 @@ REFERENCE_RE = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 @transaction.atomic
-def link_external_incident(incident: Incident, connection: Connection, reference: str, *, by: Any) -> Counterpart:
+def link_external_incident(incident: Incident, connection: Connection, reference: str, *, by: Principal) -> Counterpart:
     """Link an external incident by its id or URL, and make the notices that waited for the link due.
 
     Raises ForbiddenError or InvalidInputError.

@@ -8,6 +8,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Role, RoleHolding
 from apps.accounts.on_call.schedule import list_on_call
 from apps.accounts.permission_codes import ADMINISTER
@@ -57,7 +58,7 @@ def get_groups(connection: Connection) -> dict[str, str]:
 
 
 @transaction.atomic
-def set_groups(connection: Connection, *, by: Any, groups: Mapping[str, str]) -> dict[str, str]:
+def set_groups(connection: Connection, *, by: Principal, groups: Mapping[str, str]) -> dict[str, str]:
     """Replace the mapping of roles to chat groups. Members of omitted roles are mentioned individually.
 
     Raises ForbiddenError or InvalidInputError.

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from django.utils import timezone
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle as approval_requests
@@ -19,6 +20,7 @@ from apps.communications.models import Component, Maintenance, WaitingMaintenanc
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.approval import KIND as EXTERNAL_UPDATE_KIND
 from apps.deployments.models import ReleaseWindow
+from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ApplicationError, ForbiddenError
 
 KIND = "maintenance.announcement"
@@ -39,7 +41,7 @@ def request_approval(
     fields: Mapping[str, Any],
     components: Sequence[Component],
     *,
-    by: Any,
+    by: Principal,
     policy_decision: PolicyDecision,
     maintenance: Maintenance | None = None,
     window: ReleaseWindow | None = None,
@@ -75,7 +77,7 @@ def request_approval(
     return approval_request
 
 
-def publish_approved(approval_request: Question, by: Any) -> None:
+def publish_approved(approval_request: Question, by: Person | System) -> None:
     """Publish exactly the approved announcement, attributed to its author.
 
     Raises ApplicationError if it has ended, a component was removed, or the maintenance was cancelled.

@@ -10,6 +10,7 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
@@ -31,7 +32,7 @@ MAX_TEXT_LENGTH = 4000
 
 @transaction.atomic
 def announce(
-    organisation: Organisation, announcement: Announcement, *, by: Any, window: ReleaseWindow | None = None
+    organisation: Organisation, announcement: Announcement, *, by: Principal, window: ReleaseWindow | None = None
 ) -> Maintenance | Question:
     """Announce planned maintenance publicly, optionally based on a release window.
 
@@ -53,7 +54,7 @@ def announce(
 
 
 @transaction.atomic
-def revise(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> Maintenance | Question:
+def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principal) -> Maintenance | Question:
     """Change the text or schedule. The previous revision stays in the audit log; identical input is a no-op.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the maintenance was cancelled or has ended.
@@ -77,7 +78,7 @@ def revise(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> 
 
 
 @transaction.atomic
-def cancel(maintenance: Maintenance, *, by: Any) -> Maintenance:
+def cancel(maintenance: Maintenance, *, by: Principal) -> Maintenance:
     """Cancel the maintenance; subscribers who were notified of it are notified again. Idempotent.
 
     Raises ForbiddenError, or ApplicationError if it has already ended.
@@ -100,7 +101,7 @@ def get_current_announcement(maintenance: Maintenance) -> Announcement:
 
 
 def _validate_announcement(
-    organisation: Organisation, announcement: Announcement, *, by: Any
+    organisation: Organisation, announcement: Announcement, *, by: Principal
 ) -> tuple[Announcement, list[Component]]:
     """Return the normalised announcement and its components. Raises ForbiddenError or InvalidInputError."""
     queryset = Component.objects.filter(organisation=organisation, pk__in=announcement.parts)
@@ -121,7 +122,7 @@ def _validate_announcement(
     ), components
 
 
-def _require_permission(by: Any, components: Collection[Component]) -> None:
+def _require_permission(by: Principal, components: Collection[Component]) -> None:
     for component in components:
         may(by, COMMUNICATE, component.environment).raise_if_denied()
     if not components:

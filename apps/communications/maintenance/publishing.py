@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.communications import events
 from apps.communications.models import Maintenance, MaintenancePart
@@ -28,7 +29,7 @@ class Announcement:
 
 
 def publish(
-    organisation: Organisation, announcement: Announcement, *, by: Any, window: ReleaseWindow | None = None
+    organisation: Organisation, announcement: Announcement, *, by: Principal, window: ReleaseWindow | None = None
 ) -> Maintenance:
     """Publish an announcement on the status page. The caller must have validated it."""
     maintenance = Maintenance.objects.create(
@@ -45,7 +46,7 @@ def publish(
     return maintenance
 
 
-def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> Maintenance:
+def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: Principal) -> Maintenance:
     """Save a new revision of an announcement. The caller must have validated it and locked the row."""
     for name, value in get_model_fields(announcement).items():
         setattr(maintenance, name, value)

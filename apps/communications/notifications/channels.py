@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.accounts.models import Person
+from apps.accounts.actors import Principal
 from apps.accounts.visibility import filter_visible_to
 from apps.communications.models import Route
 from apps.deployments.models import EnvironmentConnection
@@ -39,7 +39,7 @@ class Channel:
         return f"{self.by}:{self.name}"
 
 
-def get_channel_inventory(person: Person) -> list[Channel]:
+def get_channel_inventory(person: Principal) -> list[Channel]:
     """Return the channels and their purposes, sorted by name and limited to the scopes that `person` can see."""
     channels_by_key: dict[tuple[str, str], Channel] = {}
     seen_purposes = set()
@@ -52,7 +52,7 @@ def get_channel_inventory(person: Person) -> list[Channel]:
     return sorted(channels_by_key.values(), key=lambda channel: (channel.name.lstrip("#").casefold(), channel.by))
 
 
-def _iter_channel_uses(person: Person) -> Iterator[tuple[str, str, str]]:
+def _iter_channel_uses(person: Principal) -> Iterator[tuple[str, str, str]]:
     """Yield (channel name, connection name, purpose) for every source of messages."""
     environment_links = filter_visible_to(EnvironmentConnection.objects.filter(role__in=PURPOSE_BY_ROLE), person)
     scope_fields = ("environment__service__name", "environment__name")

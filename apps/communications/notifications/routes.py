@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from django.conf import settings
 from django.core.exceptions import ValidationError
@@ -12,7 +11,8 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
+from apps.accounts.actors import Principal
+from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
@@ -55,7 +55,7 @@ def route_update(update: Update) -> int:
     return queued_count + _queue_for_channel(locked_update) + _resolve_status_page_entries(locked_update)
 
 
-def send_manually(update: Update, route: Route, *, by: Any) -> int:
+def send_manually(update: Update, route: Route, *, by: Person) -> int:
     """Send an update on a route that would not receive it automatically.
 
     Raises ForbiddenError, or InvalidInputError if the route may not receive it, such as an internal update.
@@ -186,7 +186,7 @@ MAX_RECIPIENTS = 100
 def create_route(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Principal,
     name: str,
     audience: str,
     connection: Connection,
@@ -233,7 +233,7 @@ def create_route(
 
 
 @transaction.atomic
-def retire_route(route: Route, *, by: Any) -> Route:
+def retire_route(route: Route, *, by: Principal) -> Route:
     """Stop automatic notifications on this route. Queued messages are still delivered. Idempotent."""
     may(by, ADMINISTER).raise_if_denied()
     route = Route.objects.select_for_update().get(pk=route.pk)

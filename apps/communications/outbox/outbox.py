@@ -7,6 +7,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -90,7 +91,7 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
 
 @transaction.atomic
 def set_mention_policy(
-    organisation: Organisation, *, by: Any, everybody: Iterable[str], present: Iterable[str]
+    organisation: Organisation, *, by: Principal, everybody: Iterable[str], present: Iterable[str]
 ) -> Loudness:
     """Set the severities that mention all channel members, and those that mention only active members.
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.conf import settings
 from django.db import transaction
 
@@ -11,7 +9,7 @@ from apps.accounts.models import Person
 from apps.communications import events
 from apps.communications.models import Device
 from apps.communications.people import web_push
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from rollback_portal.sdk.network import egress_policy
@@ -66,7 +64,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
 
 
 @transaction.atomic
-def deactivate(device: Device, *, by: Any, reason: str = "") -> None:
+def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None:
     """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
     if device.ended_at is None:

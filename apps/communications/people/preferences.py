@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import datetime, time
-from typing import Any
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
@@ -40,7 +39,7 @@ def update_preferences(
     return person
 
 
-def is_in_quiet_hours(person: Any, now: datetime | None = None) -> bool:
+def is_in_quiet_hours(person: Person, now: datetime | None = None) -> bool:
     """Return True if `now` falls within the person's quiet hours, in their time zone."""
     if person.quiet_from is None or person.quiet_until is None:
         return False

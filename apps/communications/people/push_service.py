@@ -28,7 +28,7 @@ def send_push(notice: Notice, device: Device, attempt: AttemptContext) -> Outcom
     Deactivates the device if the push service reports that its subscription is gone.
     """
     host = urlsplit(device.endpoint).hostname or ""
-    is_silent = not notice.rings and is_in_quiet_hours(notice.person)
+    is_silent = not notice.rings and notice.person is not None and is_in_quiet_hours(notice.person)
     headers = {
         "Content-Type": "application/octet-stream",
         "Content-Encoding": "aes128gcm",

@@ -15,7 +15,8 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, Prefetch, Q
 from django.utils import timezone
 
-from apps.accounts.models import Organisation, Person
+from apps.accounts.actors import Principal
+from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.visibility import filter_visible_to
@@ -145,7 +146,7 @@ def get_configuration(organisation: Organisation) -> tuple[StatusPage, dict[Any,
     return page, {component.environment_id: component.name for component in components}
 
 
-def list_eligible_environments(person: Person) -> list[Environment]:
+def list_eligible_environments(person: Principal) -> list[Environment]:
     """Return the production environments that `person` can see and may add to the page, sorted by service."""
     visible = filter_visible_to(Environment.objects.exclude(non_production_filter()), person).select_related("service")
     return list(visible.order_by("service__name", "name").only("organisation", "name", "service__name"))
@@ -155,7 +156,7 @@ def list_eligible_environments(person: Person) -> list[Environment]:
 def configure(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Principal,
     open: bool,
     intro: str,
     names: dict[Any, str],

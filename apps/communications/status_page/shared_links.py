@@ -15,6 +15,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts import signed_links
+from apps.accounts.actors import Principal
 from apps.communications import events, status_words
 from apps.communications.models import Link
 from apps.communications.permissions import may_post_update
@@ -34,7 +35,7 @@ SALT = "communications.link"
 
 
 @transaction.atomic
-def create_link(incident: Incident, *, by: Any, audience: str, expires_at: datetime | None = None) -> Link:
+def create_link(incident: Incident, *, by: Principal, audience: str, expires_at: datetime | None = None) -> Link:
     """Create a stakeholder or public link to the incident's status timeline.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError at MAX_ACTIVE_LINKS.
@@ -70,7 +71,7 @@ def create_link(incident: Incident, *, by: Any, audience: str, expires_at: datet
 
 
 @transaction.atomic
-def revoke(link: Link, *, by: Any) -> Link:
+def revoke(link: Link, *, by: Principal) -> Link:
     """Revoke a link. Its page stops working immediately and open streams close within seconds. Idempotent."""
     link = Link.objects.select_for_update(of=("self",)).select_related("incident").get(pk=link.pk)
     may_post_update(by, link.incident).raise_if_denied()

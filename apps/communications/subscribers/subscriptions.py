@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection
 from datetime import timedelta
-from typing import Any
 from uuid import UUID
 
 from django.core.exceptions import ValidationError
@@ -15,6 +14,7 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts import attempt_counter
+from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -124,7 +124,7 @@ def unsubscribe(token: str) -> None:
 
 
 @transaction.atomic
-def erase(subscription: Subscription, *, by: Any) -> None:
+def erase(subscription: Subscription, *, by: Principal) -> None:
     """Delete all subscriptions of this email address. The audit event omits the address. Raises ForbiddenError."""
     may(by, ADMINISTER).raise_if_denied()
     same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, address=subscription.address)

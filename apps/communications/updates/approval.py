@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import timedelta
-from typing import Any
 
 from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
@@ -24,7 +24,7 @@ from apps.communications import events
 from apps.communications.models import Update, WaitingUpdate
 from apps.communications.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.incidents.models import Incident
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.ids import new_id
 from apps.timeline.models import Visibility
@@ -68,7 +68,7 @@ def request_approval(
     incident: Incident,
     fields: Mapping[str, str],
     *,
-    by: Any,
+    by: Principal,
     next_update_minutes: int | None,
     policy_decision: PolicyDecision,
     corrects: Update | None = None,
@@ -122,7 +122,7 @@ def request_approval(
     return pending_update.question
 
 
-def publish_approved(approval_request: Question, by: Any) -> None:
+def publish_approved(approval_request: Question, by: Person | System) -> None:
     """Publish exactly the approved text, attributed to its author. Raises ApplicationError if it is outdated."""
     pending_update = WaitingUpdate.objects.select_related("author").get(question=approval_request)
     incident = lock_incident(pending_update.incident_id, pending_update.organisation_id)
@@ -146,7 +146,7 @@ def publish_approved(approval_request: Question, by: Any) -> None:
 
 
 @transaction.atomic
-def withdraw(pending_update: WaitingUpdate, *, by: Any) -> WaitingUpdate:
+def withdraw(pending_update: WaitingUpdate, *, by: Person) -> WaitingUpdate:
     """Withdraw a pending update. Raises ForbiddenError unless `by` wrote it, ApplicationError if it is decided."""
     if pending_update.author_id != by.pk:
         raise ForbiddenError("Only its author can withdraw it. Reject it instead.")

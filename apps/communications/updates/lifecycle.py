@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 
 from django.db import transaction
 from django.db.models.functions import Now
 
+from apps.accounts.actors import Principal
 from apps.approvals.models import Question
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
@@ -32,7 +32,7 @@ DEDUPLICATION_WINDOW = timedelta(seconds=30)
 def post_update(
     incident: Incident,
     *,
-    by: Any,
+    by: Principal,
     audience: str,
     text: str,
     next_update_minutes: int | None = None,

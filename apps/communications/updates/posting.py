@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
+from apps.accounts.actors import Actor, Principal
 from apps.accounts.scopes import get_scope
 from apps.approvals.models import Question
 from apps.communications import events
@@ -34,7 +35,7 @@ def publish_update(
     incident: Incident,
     fields: Mapping[str, str],
     *,
-    by: Any,
+    by: Actor,
     next_update_minutes: int | None,
     approval_request: Question | None = None,
 ) -> Update:
@@ -67,7 +68,7 @@ def publish_update(
     return update
 
 
-def apply_correction(update: Update, text: str, *, by: Any, approval_request: Question | None = None) -> Update:
+def apply_correction(update: Update, text: str, *, by: Principal, approval_request: Question | None = None) -> Update:
     """Save the corrected text. The caller must hold the row locks and have any required approval.
 
     The new audit event supersedes the previous one, which is then hidden from external viewers.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
 
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, Subquery
@@ -20,7 +19,7 @@ from apps.incidents.events import RESOLVED
 from apps.incidents.health import get_health
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import SYSTEM, System
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event, Visibility
 
@@ -92,6 +91,6 @@ def _create_follow_up_checklist(incident: Incident) -> None:
     lifecycle.create_checklist(incident, None, "What those outside are owed", items, by=SYSTEM)
 
 
-def _get_resolver(incident: Incident) -> Any:
+def _get_resolver(incident: Incident) -> Person | System:
     event = Event.objects.filter(incident=incident, kind=RESOLVED.name).select_related("actor").order_by("-id").first()
     return event.actor if event and event.actor else SYSTEM

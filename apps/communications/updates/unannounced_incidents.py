@@ -8,6 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
+from apps.accounts.actors import Principal
 from apps.communications import events
 from apps.communications.models import Component, PublicSilence, StatusPage, Update
 from apps.communications.permissions import may_post_update
@@ -40,7 +41,7 @@ def needs_public_decision(incident: Incident) -> bool:
 
 
 @transaction.atomic
-def mark_not_public(incident: Incident, *, by: Any, reason: str) -> PublicSilence:
+def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> PublicSilence:
     """Record the decision not to publish an incident. A public update can still be posted later.
 
     Idempotent. Raises ForbiddenError, InvalidInputError, or ApplicationError if the incident is already public.

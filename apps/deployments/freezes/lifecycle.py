@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -13,7 +12,7 @@ from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze, Service
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.ids import new_id
 from apps.timeline.isolation.row_security import unrestricted
@@ -52,7 +51,7 @@ def freeze(
     )
 
 
-def freeze_all(organisation: Organisation, *, by: Any, stops: str, reason: str) -> Freeze:
+def freeze_all(organisation: Organisation, *, by: Person | System, stops: str, reason: str) -> Freeze:
     """Freeze every organisation in turn, and return the freeze of `organisation`.
 
     Each gets a separate row and audit event. Not atomic: after a crash, run it again to freeze the rest.
@@ -83,7 +82,7 @@ def _validate_scope(stops: str, scope: str, service: Service | None, environment
 def _create_freeze(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Person | System,
     stops: str,
     scope: str,
     reason: str,

@@ -27,7 +27,7 @@ from apps.deployments.freezes.kill_switch import format_scope, get_switches, loc
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze
 from apps.deployments.production.account_usage import list_production_uses, match_production_uses
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, EventActor, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError
 from apps.timeline.isolation.row_security import unrestricted
@@ -76,7 +76,7 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
 
 
 @transaction.atomic
-def lift(freeze: Freeze, *, by: Any) -> Freeze:
+def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
     """Lift the freeze in its organisation. Does not check for approval, so call it only after approval.
 
     Raises ApplicationError if it is already lifted.
@@ -125,7 +125,7 @@ def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: P
         transaction.on_commit(partial(lift_global_freeze, freeze.together, by=operator))
 
 
-def lift_global_freeze(group_id: UUID, *, by: Any = SYSTEM) -> None:
+def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
     """Lift the remaining rows of a global freeze on behalf of an installation operator. Idempotent."""
     with unrestricted():  # spans all tenants
         freezes = list(Freeze.objects.active().filter(together=group_id).order_by("organisation_id"))
@@ -136,7 +136,7 @@ def lift_global_freeze(group_id: UUID, *, by: Any = SYSTEM) -> None:
                     lift(freeze, by=by)
 
 
-def on_lift_approved(approval_request: Question, by: Any) -> None:
+def on_lift_approved(approval_request: Question, by: Person | System) -> None:
     """Lift the freeze in the transaction of the deciding vote.
 
     Each organisation lifts its own row of a global freeze, after reviewing its own runs. If an installation operator

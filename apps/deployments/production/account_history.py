@@ -14,6 +14,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.rules.matching import is_production
 from apps.deployments import events, permissions
@@ -59,7 +60,7 @@ def record_production_accounts(environment: Environment) -> None:
 
 
 @transaction.atomic
-def release_accounts(connection: Connection, *, by: Any) -> bool:
+def release_accounts(connection: Connection, *, by: Person) -> bool:
     """Stop treating a connection's accounts as production. Return False if that awaits a second approver.
 
     Raises `ForbiddenError`, or `ApplicationError` while production still uses the accounts.
@@ -76,7 +77,7 @@ def release_accounts(connection: Connection, *, by: Any) -> bool:
     return True
 
 
-def apply_approved_release(by: Any, payload: Mapping[str, Any]) -> None:
+def apply_approved_release(by: Person, payload: Mapping[str, Any]) -> None:
     """Release a connection's accounts after a second person has approved it."""
     connection = Connection.objects.get(pk=payload["connection"], organisation_id=by.organisation_id)
     permissions.may_manage_services(by).raise_if_denied()
@@ -84,7 +85,7 @@ def apply_approved_release(by: Any, payload: Mapping[str, Any]) -> None:
     _mark_released(connection, by)
 
 
-def _mark_released(connection: Connection, by: Any) -> None:
+def _mark_released(connection: Connection, by: Person) -> None:
     accounts = get_target_accounts(connection)
     unreleased = ProductionPlace.objects.filter(organisation_id=connection.organisation_id, released_at=None)
     rows = list(unreleased.select_for_update().order_by("pk"))

@@ -13,9 +13,10 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import InvalidInputError
 
 SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_RUN, SOURCE_REGISTRATION = "host", "address", "run", "registration"
@@ -24,7 +25,7 @@ MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release 
 
 @transaction.atomic
 def record_went_live(
-    environment: Environment, deployment: Deployment, *, by: Any, pinned: bool, rollback: Any = None
+    environment: Environment, deployment: Deployment, *, by: Person | System, pinned: bool, rollback: Any = None
 ) -> Environment:
     """Record that `deployment` was observed, not merely requested, to serve the environment. Idempotent.
 
@@ -53,7 +54,7 @@ def record_went_live(
             deployment,
             by=by,
             incident=incident_id,
-            previous=previous or "unknown",
+            previous=str(previous or "unknown"),
             **get_event_details(deployment),
         )
     _set_pin(environment, deployment if pinned else None, by=by, now=now, rollback=rollback)
@@ -138,7 +139,9 @@ def _clear_rolled_back_marks(environment: Environment, rollback: Any) -> None:
     marked.update(taken_back_by="")
 
 
-def _set_pin(environment: Environment, deployment: Deployment | None, *, by: Any, now: datetime, rollback: Any) -> None:
+def _set_pin(
+    environment: Environment, deployment: Deployment | None, *, by: Person | System, now: datetime, rollback: Any
+) -> None:
     pin = get_active_pin(environment)
     if pin and deployment and rollback and pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk:
         return

@@ -25,7 +25,7 @@ from apps.deployments.models import Environment, Pin
 from apps.deployments.production.live_release import get_active_pin
 from apps.deployments.releases import identity
 from apps.deployments.versions import is_same_version
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Event
 
@@ -80,7 +80,7 @@ def request_redeployment(
     return approval_request
 
 
-def on_granted(approval_request: Question, by: Any) -> None:
+def on_granted(approval_request: Question, by: Person | System) -> None:
     """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
     pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
     content = _get_verified_content(approval_request) or {}

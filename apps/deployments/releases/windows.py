@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.actors import Actor, Principal
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Deployment, Environment, ReleaseWindow
 from apps.timeline.audit_log import record_event
@@ -76,7 +77,7 @@ def list_windows(environment: Environment, now: datetime | None = None) -> list[
 
 @transaction.atomic
 def plan_window(
-    environment: Environment, *, by: Any, name: str, starts_at: datetime, ends_at: datetime
+    environment: Environment, *, by: Actor, name: str, starts_at: datetime, ends_at: datetime
 ) -> ReleaseWindow:
     """Create a release window.
 
@@ -108,7 +109,7 @@ def plan_window(
 
 
 @transaction.atomic
-def cancel_window(window: ReleaseWindow, *, by: Any) -> ReleaseWindow:
+def cancel_window(window: ReleaseWindow, *, by: Principal) -> ReleaseWindow:
     """Cancel a window; its deployments are unaffected. Idempotent. Raises `ForbiddenError`."""
     rows = ReleaseWindow.objects.select_for_update(of=("self",)).select_related("environment__service")
     window = rows.get(pk=window.pk)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any
 
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import HostReport, fetch_host_report
@@ -57,7 +57,7 @@ def list_importable(environment: Environment) -> ImportCandidates:
     return ImportCandidates(candidates[:MAX_CANDIDATES])
 
 
-def import_releases(environment: Environment, references: Collection[str], *, by: Any) -> list[Deployment]:
+def import_releases(environment: Environment, references: Collection[str], *, by: Person) -> list[Deployment]:
     """Import these releases and mark them as good. Calls the hosting provider, so use no transaction.
 
     Raises `ForbiddenError`, or `InvalidInputError` for a release that the provider does not list.
@@ -79,7 +79,7 @@ def import_releases(environment: Environment, references: Collection[str], *, by
 
 @transaction.atomic
 def _store_as_good(
-    environment: Environment, releases: list[HostedDeployment], host_report: HostReport, by: Any
+    environment: Environment, releases: list[HostedDeployment], host_report: HostReport, by: Person
 ) -> list[Deployment]:
     locked_env = lock_environment(environment)
     deployments = []

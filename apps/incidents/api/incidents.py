@@ -197,7 +197,7 @@ def _serialize_follow_up(follow_up: FollowUp) -> dict[str, Any]:
 
 
 @router.get("/incidents/{id}/timeline", response=dict, summary="What happened, oldest first")
-def get_timeline(request: Request, id: str, listing: Query[Pages]) -> dict[str, Any]:
+def get_timeline(request: Request, id: str, listing: Query[Pages]) -> entries.EventPage:
     """Callers without internal access receive only the events that are visible to stakeholders."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     events = streams.get_visible_events(incident.pk, streams.get_audience(request.actor, incident))

@@ -51,7 +51,7 @@ class DeclareForm(forms.Form):
         label="What is affected", required=False, queryset=Part.objects.none(), widget=forms.CheckboxSelectMultiple
     )
 
-    def __init__(self, *args: Any, person: Any, environment_id: str | None = None, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, person: Person, environment_id: str | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         severity_field = self.fields["severity"]
         assert isinstance(severity_field, forms.ChoiceField)

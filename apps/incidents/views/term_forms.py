@@ -7,7 +7,7 @@ from typing import Any, cast
 from django import forms
 from django.db import transaction
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.accounts.parsing.form_fields import DurationField
 from apps.deployments.views.forms import NamesField
 from apps.incidents import terms
@@ -38,7 +38,7 @@ class SeveritiesForm(forms.Form):
         return [(severity, [self[f"{severity}_{name}"] for name in field_names]) for severity in Severity.values]
 
     @transaction.atomic
-    def save(self, by: Any) -> None:
+    def save(self, by: Person) -> None:
         """Save all four definitions atomically. Raises `ForbiddenError` or `InvalidInputError`."""
         for severity in Severity.values:
             field_names = ("name", "meaning", "respond_minutes")

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import Definition
@@ -81,7 +81,7 @@ def get_version_fields(playbook: Playbook, draft: Revision | None) -> dict[str, 
 
 
 @transaction.atomic
-def save(playbook: Playbook, *, by: Any, content: str, number: int | None, edits: int | None) -> Revision:
+def save(playbook: Playbook, *, by: Person, content: str, number: int | None, edits: int | None) -> Revision:
     """Save `content` to the current draft, or as a new draft based on the published revision.
 
     `number` and `edits` come from `get_version_fields` and provide optimistic locking. Raises `ApplicationError`, with
@@ -97,7 +97,7 @@ def save(playbook: Playbook, *, by: Any, content: str, number: int | None, edits
 
 @transaction.atomic
 def save_and_publish(
-    playbook: Playbook, *, by: Any, content: str, number: int | None, edits: int | None, comment: str
+    playbook: Playbook, *, by: Person, content: str, number: int | None, edits: int | None, comment: str
 ) -> Revision:
     """Save and publish `content` atomically: if either is rejected, neither happens.
 
@@ -113,7 +113,7 @@ def save_and_publish(
 
 @transaction.atomic
 def save_section(
-    playbook: Playbook, section: EditorSection, *, by: Any, values: Mapping[str, Any], expected_digest: str
+    playbook: Playbook, section: EditorSection, *, by: Person, values: Mapping[str, Any], expected_digest: str
 ) -> Revision:
     """Save one editor section, keeping concurrent changes to other sections.
 
@@ -127,7 +127,7 @@ def save_section(
     return save(playbook, by=by, content=new_content, **get_version_fields(playbook, draft))
 
 
-def create(organisation: Organisation, *, by: Any, content: str) -> Revision:
+def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
     """Save a new playbook as a draft. Raises `ApplicationError` if the slug is taken."""
     _, definition = lifecycle.parse_content(content)
     if library.exists(organisation.pk, definition.slug):
@@ -137,7 +137,7 @@ def create(organisation: Organisation, *, by: Any, content: str) -> Revision:
     return lifecycle.create_draft(organisation, by=by, content=content)
 
 
-def _create_first_draft(playbook: Playbook, *, by: Any, content: str, number: int | None) -> Revision:
+def _create_first_draft(playbook: Playbook, *, by: Person, content: str, number: int | None) -> Revision:
     _, definition = lifecycle.parse_content(content)
     if definition.slug != playbook.slug:
         raise lifecycle.build_slug_mismatch_error(playbook)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.models import Person
 from apps.playbooks.editor import drafts, step_order
 from apps.playbooks.editor.edit_text import update_step
 from apps.playbooks.editor.new_steps import build_new_step
@@ -23,7 +23,7 @@ def compute_steps_digest(content: str) -> str:
     return hash_value(reader.parse_yaml(content).to_python()["steps"])
 
 
-def add(playbook: Playbook, step_type: str, *, by: Any, expected_digest: str) -> int:
+def add(playbook: Playbook, step_type: str, *, by: Person, expected_digest: str) -> int:
     """Append a step of the given type (see `new_steps`) and return its position."""
     lines = step_order.render_step(build_new_step(step_type))
     return _apply_change(
@@ -34,7 +34,7 @@ def add(playbook: Playbook, step_type: str, *, by: Any, expected_digest: str) ->
     )
 
 
-def move(playbook: Playbook, position: int, destination: str, *, by: Any, expected_digest: str) -> int:
+def move(playbook: Playbook, position: int, destination: str, *, by: Person, expected_digest: str) -> int:
     """Move a step `up`, `down` or to a numbered position, clamped to the list. Return its new position."""
     content, _ = drafts.get_editor_content(playbook)
     requested_position = (
@@ -55,7 +55,7 @@ def move(playbook: Playbook, position: int, destination: str, *, by: Any, expect
     return new_position
 
 
-def duplicate(playbook: Playbook, position: int, *, by: Any, expected_digest: str) -> int:
+def duplicate(playbook: Playbook, position: int, *, by: Person, expected_digest: str) -> int:
     """Insert a copy of a step after it, with a unique name. Return the copy's position."""
 
     def change(text: str) -> str:
@@ -69,7 +69,7 @@ def duplicate(playbook: Playbook, position: int, *, by: Any, expected_digest: st
     return position + 1
 
 
-def remove(playbook: Playbook, position: int, *, by: Any, expected_digest: str) -> str:
+def remove(playbook: Playbook, position: int, *, by: Person, expected_digest: str) -> str:
     """Remove a step and return its YAML lines for `restore`. Raises `ApplicationError` for the only step."""
     content, _ = drafts.get_editor_content(playbook)
     if _count_steps(content) < 2:
@@ -85,7 +85,7 @@ def remove(playbook: Playbook, position: int, *, by: Any, expected_digest: str) 
     return removed[0]
 
 
-def restore(playbook: Playbook, position: int, lines: str, *, by: Any) -> int:
+def restore(playbook: Playbook, position: int, lines: str, *, by: Person) -> int:
     """Reinsert a removed step at its old position, regardless of later changes. Return its position."""
     content, _ = drafts.get_editor_content(playbook)
     new_position = min(position, _count_steps(content) + 1)
@@ -99,7 +99,7 @@ def restore(playbook: Playbook, position: int, lines: str, *, by: Any) -> int:
 def _apply_change(
     playbook: Playbook,
     *,
-    by: Any,
+    by: Person,
     expected_digest: str | None,
     change: Callable[[str], str],
     position: int | None = None,

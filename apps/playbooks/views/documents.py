@@ -12,6 +12,7 @@ from django.urls import reverse
 from django.utils.text import slugify
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.playbooks import document_import, permissions
@@ -83,7 +84,7 @@ def download_original(request: Request, id: UUID) -> HttpResponse:
     return HttpResponse(bytes(document.original), content_type="text/markdown", headers=headers)
 
 
-def _build_document_context(document: Document, requested_filter: str, person: Any) -> dict[str, Any]:
+def _build_document_context(document: Document, requested_filter: str, person: Person) -> dict[str, Any]:
     counts = document_import.count_line_outcomes(document)
     outcome_filter = requested_filter if requested_filter in set(LineOutcome) else ""
     may_edit = permissions.may_edit(person, document)

@@ -10,6 +10,7 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
+from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
@@ -115,7 +116,7 @@ def restore_step(request: Request, slug: str) -> HttpResponse:
     """Restore the most recently removed step."""
     removed = request.session.get("removed_step") or {}
 
-    def restore(playbook: Playbook, *, by: Any, expected_digest: str) -> int:
+    def restore(playbook: Playbook, *, by: Person, expected_digest: str) -> int:
         if removed.get("playbook") != slug:
             raise ApplicationError("No step of this playbook was removed lately, so there is none to put back.")
         position = step_actions.restore(playbook, removed["at"], removed["lines"], by=by)

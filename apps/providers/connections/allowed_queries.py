@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from apps.accounts.actors import Principal
 from apps.providers import permissions
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from rollback_portal.sdk.contract import ActionCall, Provider
@@ -21,7 +22,7 @@ def register_query_source(source: QuerySource) -> None:
     _query_sources[:] = [source]
 
 
-def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: ActionCall, *, by: Any) -> str:
+def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: ActionCall, *, by: Principal) -> str:
     """Return why a manual query may not run in the owner's organisation, or an empty string.
 
     An arbitrary query could read every row, so it must appear in a published playbook and `by` needs the query

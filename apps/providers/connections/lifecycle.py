@@ -11,7 +11,8 @@ from typing import Any
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from apps.accounts.models import Organisation, Person
+from apps.accounts.actors import Actor, Principal
+from apps.accounts.models import Organisation
 from apps.providers import events, permissions
 from apps.providers.connections import validate
 from apps.providers.connections.changes import run_change_hooks
@@ -32,7 +33,7 @@ from rollback_portal.sdk.contract import ConnectionConfig, Finding, Provider, Pr
 def connect(
     organisation: Organisation,
     *,
-    by: Any,
+    by: Actor,
     name: str,
     provider: str,
     base_url: str = "",
@@ -70,7 +71,7 @@ def connect(
     return connection
 
 
-def check(connection: Connection, *, by: Any) -> Connection:
+def check(connection: Connection, *, by: Actor) -> Connection:
     """Run the provider's read-only connection check and store the findings.
 
     Not atomic, because it calls the provider. Raises ForbiddenError, or ApplicationError if the credentials were
@@ -83,7 +84,7 @@ def check(connection: Connection, *, by: Any) -> Connection:
 
 @transaction.atomic
 def replace_credentials(
-    connection: Connection, *, by: Person, credentials: Mapping[str, Any], retained_names: Collection[str] = ()
+    connection: Connection, *, by: Principal, credentials: Mapping[str, Any], retained_names: Collection[str] = ()
 ) -> Connection:
     """Encrypt and store new credentials, and clear the findings of the last check.
 
@@ -97,7 +98,7 @@ def replace_credentials(
 def update(
     connection: Connection,
     *,
-    by: Any,
+    by: Actor,
     name: str | None = None,
     base_url: str | None = None,
     settings: Mapping[str, Any] | None = None,
@@ -131,7 +132,7 @@ def update(
 
 
 @transaction.atomic
-def remove(connection: Connection, *, by: Any) -> None:
+def remove(connection: Connection, *, by: Principal) -> None:
     """Soft-delete the connection and erase its credentials. The history of what it sent is kept.
 
     Raises ForbiddenError, or ApplicationError while an environment uses it.
@@ -155,7 +156,7 @@ def remove(connection: Connection, *, by: Any) -> None:
 
 
 def _store_credentials(
-    connection: Connection, by: Person, credentials: Mapping[str, Any], retained_names: Collection[str]
+    connection: Connection, by: Principal, credentials: Mapping[str, Any], retained_names: Collection[str]
 ) -> Connection:
     connection = Connection.objects.select_for_update().get(pk=connection.pk)
     permissions.may_connect(by).raise_if_denied()
@@ -211,12 +212,12 @@ def _run_provider_check(connection: Connection) -> list[Finding]:
 
 
 @transaction.atomic
-def _save_findings_with_hooks(connection: Connection, findings: list[Finding], by: Person) -> Connection:
+def _save_findings_with_hooks(connection: Connection, findings: list[Finding], by: Actor) -> Connection:
     with run_change_hooks(connection):  # the provider may have reported a new name for the target
         return _save_findings(connection, findings, by)
 
 
-def _save_findings(connection: Connection, findings: list[Finding], by: Person) -> Connection:
+def _save_findings(connection: Connection, findings: list[Finding], by: Actor) -> Connection:
     locked_connection = Connection.objects.select_for_update().get(pk=connection.pk)
     if locked_connection.version != connection.version:
         raise ApplicationError("The credentials were replaced while they were being checked. Check again.")

@@ -7,6 +7,7 @@ from typing import Any
 
 from django.db import transaction
 
+from apps.accounts.actors import Principal
 from apps.providers import events, permissions
 from apps.providers.connections import credentials, validate
 from apps.providers.connections.allowed_queries import get_query_denial_reason
@@ -20,7 +21,7 @@ from rollback_portal.sdk.contract import ActionCall, CheckResult, Provider
 MAX_DESCRIPTION_LENGTH = 500
 
 
-def run_check(connection: Connection, *, by: Any, check: str, parameters: Mapping[str, Any]) -> CheckResult:
+def run_check(connection: Connection, *, by: Principal, check: str, parameters: Mapping[str, Any]) -> CheckResult:
     """Run the check and return its result, which may be "unreadable". Call it outside a transaction.
 
     A database accepts only queries from published playbooks, because an arbitrary query could read every row. Raises
@@ -40,7 +41,7 @@ def run_check(connection: Connection, *, by: Any, check: str, parameters: Mappin
         return unknown_result(str(error))
 
 
-def record_check_request(connection: Connection, *, by: Any, provider: Provider, call: ActionCall) -> None:
+def record_check_request(connection: Connection, *, by: Principal, provider: Provider, call: ActionCall) -> None:
     """Write the audit log entry. Called before the check runs, so that no result goes unlogged."""
     parameter_text = "; ".join(f"{name} = {value}" for name, value in call.parameters.items())
     description = provider.declared_check(call.action).title + (f" ({parameter_text})" if parameter_text else "")

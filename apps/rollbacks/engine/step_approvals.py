@@ -5,11 +5,10 @@ Postgres enforces that nothing is sent for the step before then (`migrations/000
 
 from __future__ import annotations
 
-from typing import Any
-
 from django.db import connection, transaction
 from django.urls import reverse
 
+from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
@@ -32,7 +31,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError
 
@@ -60,7 +59,7 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
         )
 
 
-def grant(approval_request: Question, by: Any) -> None:
+def grant(approval_request: Question, by: Person | System) -> None:
     """Allow the step to start now that it is approved. Raises `ApplicationError` if the run has moved on."""
     rollback, step = _lock_run_and_get_step(approval_request)
     if (
@@ -86,7 +85,7 @@ def grant(approval_request: Question, by: Any) -> None:
     _wake_now(rollback)
 
 
-def reject(approval_request: Question, by: Any) -> None:
+def reject(approval_request: Question, by: Person) -> None:
     """Stop before the step because an approver rejected it. An operator decides how to continue."""
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
     _mark_not_approved(approval_request, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
@@ -180,7 +179,7 @@ def _lock_run_and_get_step(approval_request: Question) -> tuple[Rollback, Step]:
     return rollback, Step.objects.get(pk=step.pk)
 
 
-def _mark_not_approved(approval_request: Question, by: Any, explanation: str) -> None:
+def _mark_not_approved(approval_request: Question, by: Person | System, explanation: str) -> None:
     rollback, step = _lock_run_and_get_step(approval_request)
     is_current_request = step.agreement == StepApprovalState.ASKED and step.question_id == approval_request.pk
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:

@@ -23,6 +23,7 @@ from apps.rollbacks.verification import error_baseline, hold_time, measured_wind
 from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
+from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk.contract import Verification, VerificationStatus
 
 POLL_SECONDS = 1.5
@@ -274,7 +275,7 @@ def _mark_failed(run: Rollback, step: Step, message: str) -> None:
     _record_step_result(events.STEP_CONTINUED if step.on_failure == "continue" else events.STEP_FAILED, run, step)
 
 
-def _record_step_result(event_kind: Any, run: Rollback, step: Step) -> None:
+def _record_step_result(event_kind: EventKind, run: Rollback, step: Step) -> None:
     compared_counts = step.baseline.get("compared")
     _record_step_event(
         event_kind,
@@ -286,7 +287,7 @@ def _record_step_result(event_kind: Any, run: Rollback, step: Step) -> None:
     )
 
 
-def _record_step_event(event_kind: Any, run: Rollback, step: Step, **details: Any) -> None:
+def _record_step_event(event_kind: EventKind, run: Rollback, step: Step, **details: Any) -> None:
     record_event(
         event_kind, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name, **details
     )

@@ -19,7 +19,7 @@ from apps.rollbacks.progress.steps import format_with_versions
 from apps.rollbacks.states import APPLIED_STATES, OPEN_ATTEMPT_STATES, RollbackState, StepApprovalState, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import transition_run, transition_step
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import System, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Event
@@ -30,7 +30,7 @@ REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.nam
 STUCK_STATES = frozenset({StepState.UNKNOWN, StepState.FAILED})
 
 
-def skip(approval_request: Question, by: Any) -> None:
+def skip(approval_request: Question, by: Person | System) -> None:
     """Skip the step once the request is approved."""
     rollback, step, details = _lock_request_subject(
         approval_request, STUCK_STATES | {StepState.PENDING, StepState.RUNNING}
@@ -50,7 +50,7 @@ def skip(approval_request: Question, by: Any) -> None:
     resume_run(rollback)
 
 
-def adopt(approval_request: Question, by: Any) -> None:
+def adopt(approval_request: Question, by: Person | System) -> None:
     """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
     rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
@@ -68,7 +68,7 @@ def adopt(approval_request: Question, by: Any) -> None:
     resume_run(rollback)
 
 
-def resend(approval_request: Question, by: Any) -> None:
+def resend(approval_request: Question, by: Person | System) -> None:
     """Allow a new series of attempts for a step with an unverifiable effect. Two people have accepted the risk."""
     rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     reset_for_retry(step)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import may
 from apps.approvals.rules.slots import join_names
@@ -38,7 +38,7 @@ class CredentialReplacement:
             "them, can let it go on."
         )
 
-    def may_accept(self, person: Any, rollback: Rollback) -> PermissionResult:
+    def may_accept(self, person: Person, rollback: Rollback) -> PermissionResult:
         """Check whether the person may accept them. A person who replaced them may not."""
         if any(event.actor_id == person.pk for event in self.replacement_events):
             return deny(

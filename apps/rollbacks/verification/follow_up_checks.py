@@ -28,6 +28,7 @@ from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
+from apps.timeline.event_kinds import EventKind
 
 BATCH_SIZE = 20
 
@@ -148,7 +149,7 @@ def _finish_stage(run: Rollback, stage: Stage, state: str, message: str) -> None
     _record_stage_event(EVENT_BY_STAGE_STATE[StageState(state)], run, stage, message=message)
 
 
-def _record_stage_event(event_kind: Any, run: Rollback, stage: Stage, **details: Any) -> None:
+def _record_stage_event(event_kind: EventKind, run: Rollback, stage: Stage, **details: Any) -> None:
     record_event(
         event_kind, run, by=SYSTEM, incident=run.incident_id, title=run.question.title, stage=stage.title, **details
     )

@@ -7,6 +7,7 @@ from typing import Any
 from django import forms
 from django.db.models import Q, QuerySet
 
+from apps.accounts.models import Person
 from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.rollbacks.models import Rollback
@@ -20,7 +21,7 @@ class FilterForm(forms.Form):
     state = forms.ChoiceField(label="State", required=False)
     service = PickerField(label="Service", required=False, empty="Any service", by_value=True)
 
-    def __init__(self, *args: Any, person: Any, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.fields["state"].choices = [("", "Any state"), *RollbackState.choices]  # type: ignore[attr-defined]
         bind_pickers(self, service=get_picker("services", person))

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
 from uuid import UUID
 
 from django import forms
 
+from apps.accounts.models import Person
 from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.picker import Choice, StaticPicker
 from apps.accounts.pickers.registry import with_search_url
@@ -67,7 +67,7 @@ def list_unavailable(incident: Incident, kind: str) -> list[tuple[str, str]]:
     ]
 
 
-def get_picker_choices(person: Any, picker_key: str) -> StaticPicker:
+def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
     """Return the search picker's choices. `picker_key` is "<incident ID>/<kind>". Raises `NotFoundError`."""
     incident_id, _, kind = picker_key.partition("/")
     try:

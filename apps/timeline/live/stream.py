@@ -8,9 +8,8 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
-from typing import Any
 
 from django.db import connections
 from django.http import HttpRequest, StreamingHttpResponse
@@ -136,7 +135,7 @@ def get_resume_seq(request: HttpRequest) -> int:
     return max((int(text) for text in candidates if text.isdecimal() and len(text) < 19), default=0)
 
 
-def as_json(payload: dict[str, Any]) -> str:
+def as_json(payload: Mapping[str, object]) -> str:
     """Serialize a payload as single-line JSON."""
     return json.dumps(payload, ensure_ascii=False, separators=(",", ":"))
 

@@ -1,0 +1,25 @@
+"""Types for the actor of an operation. Annotate `by` with the narrowest type that its callers pass."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TypeAlias
+from uuid import UUID
+
+from apps.accounts.models import Person
+from apps.timeline.audit_log import System
+
+
+@dataclass(frozen=True)
+class ServiceAccount:
+    """The actor of a service token. It can report, but never propose, approve or administer."""
+
+    name: str
+    organisation_id: UUID
+    rights: frozenset[str]
+    pk: None = None
+    active: bool = True
+
+
+Principal: TypeAlias = Person | ServiceAccount  # an authenticated caller, which belongs to an organisation
+Actor: TypeAlias = Principal | System
