@@ -118,23 +118,27 @@ INJECTED_BUGS: dict[str, tuple[BuggyAdapter, Callable[..., None], dict[str, Any]
 
 
 @pytest.fixture
-def use() -> ActionCase:
-    """The action case that the buggy adapter runs."""
-    return next(use for use in ONE_ACTION_PER_PROVIDER if use.slug == "launchdarkly")
+def action_case() -> ActionCase:
+    """The action action_case that the buggy adapter runs."""
+    return next(action_case for action_case in ONE_ACTION_PER_PROVIDER if action_case.slug == "launchdarkly")
 
 
 @pytest.mark.parametrize("bug", INJECTED_BUGS)
-def test_contract_test_fails_with_injected_bug(bug: str, use: ActionCase, request: pytest.FixtureRequest) -> None:
+def test_contract_test_fails_with_injected_bug(
+    bug: str, action_case: ActionCase, request: pytest.FixtureRequest
+) -> None:
     adapter, contract_test, test_params = INJECTED_BUGS[bug]
-    test_kwargs = _build_test_kwargs(request, contract_test, use=use, adapter=adapter, **test_params)
+    test_kwargs = _build_test_kwargs(request, contract_test, action_case=action_case, adapter=adapter, **test_params)
     with pytest.raises(AssertionError):
         contract_test(**test_kwargs)
 
 
 @pytest.mark.parametrize("bug", INJECTED_BUGS)
-def test_contract_test_passes_without_bug(bug: str, use: ActionCase, request: pytest.FixtureRequest) -> None:
+def test_contract_test_passes_without_bug(bug: str, action_case: ActionCase, request: pytest.FixtureRequest) -> None:
     _, contract_test, test_params = INJECTED_BUGS[bug]
-    contract_test(**_build_test_kwargs(request, contract_test, use=use, adapter=BuggyAdapter(), **test_params))
+    contract_test(
+        **_build_test_kwargs(request, contract_test, action_case=action_case, adapter=BuggyAdapter(), **test_params)
+    )
 
 
 def _build_test_kwargs(request: pytest.FixtureRequest, test: Callable[..., None], **overrides: Any) -> dict[str, Any]:
