@@ -266,13 +266,13 @@ class Provider(ABC):
         """Return the call that restores `baseline`, or None if that is impossible or unnecessary."""
         return None
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return messages that describe what this call does not roll back."""
         return ()
 
-    def what_stays_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
-        """Return `what_stays` for a connection. Override it if the text depends on the settings. Sends no request."""
-        return self.what_stays(call)
+    def list_lasting_effects_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
+        """Like `list_lasting_effects`, for text that depends on the connection's settings. Sends no request."""
+        return self.list_lasting_effects(call)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the provider's page for the resource that the call changes, or ""."""

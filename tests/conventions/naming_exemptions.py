@@ -15,8 +15,10 @@ EXEMPT_NAMES: dict[str, set[str]] = {
     "apps/playbooks/documents/line_report.py": {"KEPT"},
     "apps/rollbacks/states.py": {"ASKED"},
     # Attributes named after their key in stored JSON.
+    "apps/approvals/rules/evaluation.py": {"because"},
     "apps/rollbacks/advice/ranking.py": {"way"},
     "apps/rollbacks/planning/applicable_steps.py": {"because"},
+    "apps/rollbacks/planning/plan_types.py": {"because"},
     "apps/rollbacks/planning/schema_compatibility.py": {"because"},
     "apps/timeline/anchors/webhooks.py": {"trouble"},
     # API schemas and fields.

@@ -191,4 +191,4 @@ def test_pause_blocks_traffic_and_is_reversible(
     assert vercel.inverse_of(PAUSE, vercel.observe(access, PAUSE)) is None
     vercel.apply(access, UNPAUSE, attempt_context)
     assert visit_site(simulators, "/").status == 200
-    assert "pin" in " ".join(vercel.what_stays(UNPAUSE))
+    assert "pin" in " ".join(vercel.list_lasting_effects(UNPAUSE))

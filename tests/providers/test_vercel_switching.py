@@ -62,7 +62,7 @@ def test_switching_alias_leaves_others_and_does_not_pin(
     assert vercel.pinned(access) is None
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     assert vercel.observe(access, SWITCH).identity == {"serves": pushed["deployment"]}
-    assert any("takes the address over" in line for line in vercel.what_stays(SWITCH))
+    assert any("takes the address over" in line for line in vercel.list_lasting_effects(SWITCH))
 
 
 def test_new_alias_has_no_inverse(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:

@@ -60,6 +60,20 @@ def test_portal_calls_an_override_with_the_old_name():
     assert client.get_display_name(CONNECTION) == "Acme Cloud"
 
 
+def test_provider_methods_with_old_names_are_called():
+    class Acme(base.Provider):
+        check = observe = apply = None
+
+        def what_stays(self, call):
+            return [*super().what_stays(call), "Sent emails"]
+
+        def say(self, *args):
+            return "posted"
+
+    assert Acme().list_lasting_effects_for(CONNECTION, base.Call("rollback", {})) == ["Sent emails"]
+    assert Acme().post_message() == "posted"
+
+
 def test_source_does_not_import_legacy_modules():
     imported = {
         name

@@ -94,7 +94,7 @@ def _exercise_action(
     yield capture_output(lambda: provider.apply(access, call, attempt))
     yield capture_output(lambda: provider.verify(access, call, attempt))
     yield capture_output(lambda: provider.inverse_of(call, unreadable))
-    yield capture_output(lambda: (provider.what_stays(call), provider.link(access, call)))
+    yield capture_output(lambda: (provider.list_lasting_effects(call), provider.link(access, call)))
 
 
 @pytest.mark.parametrize(

@@ -173,7 +173,7 @@ def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]
     )
 
 
-def _record_requested_event(approval_request: Question, *, by: Any, incident: Any) -> None:
+def _record_requested_event(approval_request: Question, *, by: Person | System, incident: Any) -> None:
     requirement = describe_requirement(approval_request.rule, get_role_names(approval_request.organisation_id))
     record_event(
         events.APPROVAL_REQUESTED,

@@ -201,27 +201,27 @@ def refresh_host_timestamps(reports: Mapping[Any, HostReport]) -> None:
 def apply_url_reports(reports: Sequence[VersionReport]) -> None:
     """Store the versions reported by public URLs. Unchanged reports are written in a single statement."""
     unchanged = [
-        (environment, version, seen_at)
-        for environment, version, seen_at in reports
+        (environment, version, observed_at)
+        for environment, version, observed_at in reports
         if _is_url_report_unchanged(environment, version)
     ]
     if unchanged:
         _refresh_url_timestamps(unchanged)
-    for environment, version, seen_at in reports:
+    for environment, version, observed_at in reports:
         if not _is_url_report_unchanged(environment, version):
             try:
-                apply_url_report(environment, version, seen_at)
+                apply_url_report(environment, version, observed_at)
             except DatabaseError as error:  # usually a lock timeout; the next round retries
                 log_database_error(logger, error, f"Saving the version reported by {environment}")
 
 
-def apply_url_report(environment: Environment, version: str, seen_at: datetime) -> None:
+def apply_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
     """Store the version reported by the public URL. It sets the live release only without a hosting provider."""
     stored_report = environment.address_says
     if stored_report.get("version") != version or not is_recent(
-        datetime.fromisoformat(stored_report["at"]), seen_at, MIN_OBSERVATION_INTERVAL
+        datetime.fromisoformat(stored_report["at"]), observed_at, MIN_OBSERVATION_INTERVAL
     ):
-        _store_url_report(environment, version, seen_at)
+        _store_url_report(environment, version, observed_at)
 
 
 def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
@@ -247,18 +247,18 @@ def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
             [
                 [environment.pk for environment, _, _ in reports],
                 [version for _, version, _ in reports],
-                [seen_at for _, _, seen_at in reports],
-                [seen_at.isoformat() for _, _, seen_at in reports],
+                [observed_at for _, _, observed_at in reports],
+                [observed_at.isoformat() for _, _, observed_at in reports],
                 SOURCE_PUBLIC_URL,
             ],
         )
 
 
 @transaction.atomic
-def _store_url_report(environment: Environment, version: str, seen_at: datetime) -> None:
+def _store_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
     previous_report = environment.address_says
     locked_env = lock_environment(environment)
-    locked_env.address_says = {"version": version, "at": seen_at.isoformat()}
+    locked_env.address_says = {"version": version, "at": observed_at.isoformat()}
     locked_env.save(update_fields=["address_says"])
     if (
         get_hosting_connection(locked_env) or not version or previous_report.get("version") != version
@@ -272,10 +272,10 @@ def _store_url_report(environment: Environment, version: str, seen_at: datetime)
     if len(matches) < 2:
         _apply_live_release(
             locked_env,
-            matches[0] if matches else get_or_create_release(locked_env, version, None, seen_at),
+            matches[0] if matches else get_or_create_release(locked_env, version, None, observed_at),
             SOURCE_PUBLIC_URL,
             "the public address",
-            seen_at,
+            observed_at,
         )
 
 
@@ -329,7 +329,7 @@ def _apply_live_release(
     deployment: Deployment,
     by: str,
     source_name: str,
-    seen_at: datetime,
+    observed_at: datetime,
     *,
     rolled_back: bool = False,
     desired: Deployment | None = None,
@@ -340,7 +340,7 @@ def _apply_live_release(
     """
     previous = environment.live
     if previous and previous.pk == deployment.pk:
-        environment.live_by, environment.live_seen_at = by, seen_at
+        environment.live_by, environment.live_seen_at = by, observed_at
         environment.save(update_fields=["live_by", "live_seen_at"])
         return environment
     cause = _cause_of(environment, deployment)
@@ -355,7 +355,7 @@ def _apply_live_release(
         _apply_external_change(
             environment, deployment, actor_label, went_back=rolled_back or deployment.served_at is not None
         )
-    set_live(environment, deployment, since=seen_at, source=by)
+    set_live(environment, deployment, since=observed_at, source=by)
     details = {"witness": source_name, "previous": previous or "unknown", **get_event_details(deployment)}
     if builder:
         details["rollback"] = builder.reference
@@ -381,7 +381,7 @@ def _apply_external_change(
 
 
 def get_or_create_release(
-    environment: Environment, reference: str, hosted: HostedDeployment | None, seen_at: datetime
+    environment: Environment, reference: str, hosted: HostedDeployment | None, observed_at: datetime
 ) -> Deployment:
     """Return the deployment with this reference. An unregistered one is created with `found=True`."""
     if existing := _find_registered(environment, hosted.references if hosted else (reference,)):
@@ -395,7 +395,7 @@ def get_or_create_release(
         commit=hosted.commit[:64] if hosted else "",
         author=hosted.author[:200] if hosted else "",
         summary=hosted.message.partition("\n")[0][:300] if hosted else "",
-        deployed_at=(hosted.created_at if hosted else None) or seen_at,
+        deployed_at=(hosted.created_at if hosted else None) or observed_at,
         found=True,
     )
 

@@ -69,8 +69,7 @@ def _patch_classes() -> None:
         owner = resolve_name(target)
         for old, new in members.items():
             setattr(owner, old, _build_member_alias(owner, old, new))
-        _honour_old_overrides(owner, members)
-    _honour_old_overrides(resolve_name("rollback_portal.sdk:Provider"), CAPABILITY_METHODS)
+        _honour_old_overrides(owner, members | CAPABILITY_METHODS if owner.__name__ == "Provider" else members)
 
 
 def _build_member_alias(owner: type, old: str, new: str) -> object:

@@ -239,6 +239,7 @@ NAMES: dict[str, dict[str, str]] = {
 
 # Current class: old member to new member.
 MEMBERS: dict[str, dict[str, str]] = {
+    "rollback_portal.sdk.contract:Provider": {"what_stays": "list_lasting_effects"},
     "rollback_portal.sdk.declarations:Check": {
         "least_minutes": "get_min_window_minutes",
         "measures": "is_metric",

@@ -66,8 +66,9 @@ class Storage:
         placeholders = ", ".join("?" for _ in fields)
         with self._db:
             cursor = self._db.execute(
-                f"insert into journal ({columns}) values ({placeholders})", tuple(fields.values())
-            )  # nosec B608 # column names come from code
+                f"insert into journal ({columns}) values ({placeholders})",  # nosec B608 # names come from code
+                tuple(fields.values()),
+            )
         return int(cursor.lastrowid or 0)
 
     def record_response(self, journal_id: int, status: int | None, outcome: str) -> None:

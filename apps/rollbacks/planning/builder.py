@@ -332,7 +332,7 @@ def _list_unreverted(
             for change in reverted.env_changes
         ]
     for reading in readings:
-        notes += reading.provider.what_stays_for(reading.access, reading.call)
+        notes += reading.provider.list_lasting_effects_for(reading.access, reading.call)
     return list(dict.fromkeys(notes))
 
 

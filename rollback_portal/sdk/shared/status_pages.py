@@ -31,7 +31,7 @@ class StatusPageProvider(Provider):
             return None
         return ActionCall("component_status", {**call.parameters, "status": previous_status})
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that notifications already sent to subscribers cannot be recalled."""
         return ("What the status page told its subscribers has been told.",)
 

@@ -188,7 +188,7 @@ class CommandRunner(Provider):
             loss_text, backup_text or "None: the operator's file names no command that keeps one. Keep one before."
         )
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """State that the portal does not undo a command's changes."""
         return ("What the command changed stays changed; the portal does not undo it.",)
 

@@ -234,7 +234,7 @@ class Convex(Provider):
         if call.action != IMPORT.name:
             return None
         snapshot_id = int(call.parameters["snapshot"])
-        taken_at, refusals = from_nanoseconds(snapshot_id), []
+        created_at, refusals = from_nanoseconds(snapshot_id), []
         try:
             snapshot_import.download_snapshot(
                 access, snapshot_id, time.monotonic() + PROBE_TIMEOUT_SECONDS, probe_only=True
@@ -244,12 +244,14 @@ class Convex(Provider):
         backup_text = (
             "A snapshot that an earlier step of this run makes (export_snapshot); nothing is imported without it."
         )
-        loss_text = f"Everything written to Convex since {taken_at:%Y-%m-%d %H:%M} UTC, in every table of the snapshot."
+        loss_text = (
+            f"Everything written to Convex since {created_at:%Y-%m-%d %H:%M} UTC, in every table of the snapshot."
+        )
         return DestructivePreview(
-            loss_text, backup_text, lost_from=taken_at, lost_until=datetime.now(UTC), refusals=refusals
+            loss_text, backup_text, lost_from=created_at, lost_until=datetime.now(UTC), refusals=refusals
         )
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what each action leaves unchanged."""
         if call.action == REDEPLOY.name:
             return ("Data, environment variables and scheduled functions stay as they are.",)

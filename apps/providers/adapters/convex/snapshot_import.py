@@ -112,16 +112,18 @@ def download_snapshot(
 def list_backups(access: ConnectionConfig) -> list[Backup]:
     """Return the latest export, with a content summary if it downloads quickly. Raises ProviderError."""
     export = snapshots.get_latest_export(access)
-    if export is None or export.timestamp_ns is None or export.taken_at is None:
+    if export is None or export.timestamp_ns is None or export.created_at is None:
         return []
     try:
         content = download_snapshot(access, export.timestamp_ns, time.monotonic() + INSPECT_TIMEOUT_SECONDS)
     except ImportAbortedError as aborted:
-        return [Backup(str(export.timestamp_ns), export.taken_at, aborted.outcome.message)]
+        return [Backup(str(export.timestamp_ns), export.created_at, aborted.outcome.message)]
     except ProviderError:
-        return [Backup(str(export.timestamp_ns), export.taken_at)]
+        return [Backup(str(export.timestamp_ns), export.created_at)]
     return [
-        Backup(str(export.timestamp_ns), export.taken_at, f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)")
+        Backup(
+            str(export.timestamp_ns), export.created_at, f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)"
+        )
     ]
 
 

@@ -36,17 +36,17 @@ class Export:
     timestamp_ns: int | None = None
 
     @property
-    def taken_at(self) -> datetime | None:
+    def created_at(self) -> datetime | None:
         """The point in time that the export captures."""
         return None if self.timestamp_ns is None else client.from_nanoseconds(self.timestamp_ns)
 
     def is_backup_for(self, run_started_at: datetime | None) -> bool:
         """Return True if the export is complete, at most an hour old, and made after the run started."""
-        taken_at = self.taken_at
-        if self.state != "completed" or taken_at is None:
+        created_at = self.created_at
+        if self.state != "completed" or created_at is None:
             return False
         cutoff = datetime.now(UTC) - timedelta(minutes=MAX_BACKUP_AGE_MINUTES)
-        return taken_at >= max(cutoff, run_started_at - MAX_CLOCK_SKEW if run_started_at else cutoff)
+        return created_at >= max(cutoff, run_started_at - MAX_CLOCK_SKEW if run_started_at else cutoff)
 
 
 def get_latest_export(access: ConnectionConfig) -> Export | None:
@@ -106,7 +106,7 @@ def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> 
 
 
 def describe_export(export: Export) -> str:
-    return f"The snapshot {export.timestamp_ns} of {export.taken_at:%Y-%m-%d %H:%M} UTC"
+    return f"The snapshot {export.timestamp_ns} of {export.created_at:%Y-%m-%d %H:%M} UTC"
 
 
 def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, Any]:

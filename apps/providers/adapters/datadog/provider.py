@@ -131,6 +131,6 @@ class Datadog(Provider):
         response = API.mutate(access, attempt, "POST", "/api/v1/events", body=body)
         return outcomes.classify_event_response(response, API.extract_error_text(access, response))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """State that events cannot be removed."""
         return ("Events stay in Datadog.",)

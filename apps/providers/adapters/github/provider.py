@@ -220,7 +220,7 @@ class GitHub(Provider):
             return None
         return ActionCall(inverse, dict(call.parameters))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that a GitHub action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request"):
             return (

@@ -172,7 +172,7 @@ class GitLab(Provider):
             return None
         return ActionCall(inverse, dict(call.parameters))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that the action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request", "roll_back_environment"):
             return ("Databases: code that goes back does not take its migrations back.",)

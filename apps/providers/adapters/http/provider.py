@@ -194,6 +194,6 @@ class HttpRequest(Provider):
         )
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that the request's effect is not reverted."""
         return ("Whatever the request changes stays changed.",)

@@ -164,15 +164,15 @@ def _deploy(
     operations: Sequence[ObjectOperation],
 ) -> Outcome:
     """Write the next revision's record, apply and delete the objects, and mark that revision as deployed."""
-    newest = history[0]
-    if newest.status == PENDING and newest.fingerprint == target.fingerprint:
-        number = newest.number
+    latest = history[0]
+    if latest.status == PENDING and latest.fingerprint == target.fingerprint:
+        number = latest.number
     else:
-        number = newest.number + 1
+        number = latest.number + 1
         try:
             target_record = helm_records.get_record(access, ref, target.number)
             record = helm_records.build_rollback_record(
-                target_record, helm_records.get_record(access, ref, newest.number), number
+                target_record, helm_records.get_record(access, ref, latest.number), number
             )
             labels = helm_records.get_custom_labels(access, ref, target.number)
         except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"

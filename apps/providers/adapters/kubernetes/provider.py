@@ -172,13 +172,13 @@ class Kubernetes(Provider):
         """Return the call that restores the baseline, or None."""
         return ACTION_HANDLERS[call.action].inverse(call, baseline)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that the action does not revert."""
         return ACTION_HANDLERS[call.action].lasting_effects
 
-    def what_stays_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
         """Return what the call does not restore, which differs between a Helm release and a single workload."""
         try:
             return _get_handler(access, call).lasting_effects
         except ProviderError:  # invalid settings, which `settle` reports
-            return self.what_stays(call)
+            return self.list_lasting_effects(call)

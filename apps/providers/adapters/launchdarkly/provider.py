@@ -200,7 +200,7 @@ class LaunchDarkly(Provider):
         changed_flags = [flag for flag in _get_flag_keys(call) if baseline.identity.get(flag) is (not turn_on)]
         return ActionCall(self.action(call.action).inverse, {"flags": changed_flags}) if changed_flags else None
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about the limits and side effects of a flag change."""
         return (
             "Applications keep a flag's last value until LaunchDarkly has streamed the new one to them.",

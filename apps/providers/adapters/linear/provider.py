@@ -118,7 +118,7 @@ class Linear(Provider):
         """Return the call that restores the previous status."""
         return trackers.build_issue_status_inverse(call, baseline)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that remain after a rollback is undone."""
         return trackers.describe_lasting_tracker_effects(call, self.name)
 

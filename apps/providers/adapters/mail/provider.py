@@ -137,6 +137,6 @@ class Mail(Provider):
         message = "The mail server took the mails. What cannot be delivered comes back to the sender's mailbox."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that sent emails cannot be recalled."""
         return ("Mails that were sent stay sent.",)

@@ -234,7 +234,7 @@ class Neon(Provider):
             return None
         return ActionCall(DELETE_PREVIEW.name, {"name": call.parameters["name"]})
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what a restore does not revert, and its side effects."""
         if self.action(call.action).risk is not Risk.DESTRUCTIVE:
             return ()

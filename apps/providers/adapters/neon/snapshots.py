@@ -81,9 +81,9 @@ def list_backups(access: ConnectionConfig) -> list[Backup]:
     """Return the snapshots that can be restored, newest first. Raises ProviderError."""
     dated_snapshots = [(get_taken_at(snapshot), snapshot) for snapshot in client.list_snapshots(access)]
     backups = [
-        Backup(str(dig(snapshot, "id")), taken_at, sanitise_text(dig(snapshot, "name")))
-        for taken_at, snapshot in dated_snapshots
-        if taken_at
+        Backup(str(dig(snapshot, "id")), created_at, sanitise_text(dig(snapshot, "name")))
+        for created_at, snapshot in dated_snapshots
+        if created_at
     ]
     return sorted(backups, key=lambda backup: backup.made_at, reverse=True)
 
@@ -93,8 +93,8 @@ def format_snapshot(snapshot: Record) -> str:
 
 
 def _format_taken_at(snapshot: Record) -> str:
-    taken_at = get_taken_at(snapshot)
-    return f"{taken_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if taken_at else "an unknown time"
+    created_at = get_taken_at(snapshot)
+    return f"{created_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if created_at else "an unknown time"
 
 
 def _finalize_restore(

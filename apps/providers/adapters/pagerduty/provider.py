@@ -139,6 +139,6 @@ class PagerDuty(Provider):
             return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
         return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("People who were paged or told have been; notes and moves stay in the incident's timeline.",)

@@ -125,7 +125,7 @@ class PostHog(Provider):
         """Return the call that reverts the flags that this call changes."""
         return flags.inverse_of(call, baseline) if call.action in flags.TOGGLE_ACTIONS else None
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what an undo does not revert: annotations, and flag values cached by applications."""
         if call.action in flags.TOGGLE_ACTIONS:
             return ("Applications keep a flag's last value until they ask PostHog again.",)

@@ -106,7 +106,7 @@ class Resend(Provider):
         """Return the recipients of a bounce, complaint or suppression event."""
         return emails.normalise_emails(dig(payload, "data", "to")) if event in UNDELIVERABLE_EVENTS else ()
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("Mails that were sent stay sent.",)
 

@@ -160,7 +160,7 @@ class Sentry(Provider):
         response = API.mutate(access, attempt, "POST", f"{organisation_path(access)}/releases/", body=body)
         return outcomes.classify_release(response, API.extract_error_text(access, response), version)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the Sentry records that an undo does not remove."""
         return ("Sentry keeps releases, deploys and events; a deploy that was recorded stays in its history.",)
 

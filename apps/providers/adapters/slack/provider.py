@@ -183,7 +183,7 @@ class Slack(SlackChatMixin, Provider):
         """Run one Socket Mode connection until it closes or should stop. Raises ProviderError."""
         socket_mode.listen(access, handle_delivery, should_continue)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("Messages that were posted stay in Slack.",)
 

@@ -233,7 +233,7 @@ class Sql(Provider):
         """Preview a script: its statement counts and the safety copy taken before it."""
         return None if call.action == COPY_TABLES.name else queries.build_preview(access, call)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Describe the lasting effects of the call."""
         if call.action == COPY_TABLES.name:
             return ("The copy stays in the database until somebody drops its schema.",)

@@ -191,7 +191,7 @@ class Supabase(Provider):
         """Preview the data loss, the recovery window and the safety copy. Raises ProviderError."""
         return losses.build_preview(access, call) if self.action(call.action).risk is Risk.DESTRUCTIVE else None
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what a restore does not revert."""
         if self.action(call.action).risk is not Risk.DESTRUCTIVE:
             return ()

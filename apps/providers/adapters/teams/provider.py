@@ -179,7 +179,7 @@ class Teams(TeamsChatMixin, Provider):
         text = "Teams took the message; it cannot be read back."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("Messages that were posted stay in Teams.",)
 

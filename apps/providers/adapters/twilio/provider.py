@@ -158,7 +158,7 @@ class Twilio(Provider):
         """Return the delivery result from a status callback."""
         return webhooks.parse_delivery_result(payload)
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("Who was texted or called stays told.",)
 

@@ -182,7 +182,7 @@ class Upstash(Provider):
             loss_text, backups.describe_safety_copy(access), *backups.get_data_loss_window(access)
         )
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the caveats of deleting keys."""
         if call.action == BACKUP.name:
             return ()

@@ -194,6 +194,6 @@ class Vercel(Provider):
             f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{DASHBOARD_PAGES.get(call.action, 'deployments')}"
         )
 
-    def what_stays(self, call: ActionCall) -> Sequence[str]:
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what the call does not revert."""
         return HANDLERS[call.action].list_caveats(call)

@@ -104,5 +104,11 @@ def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, Any
 
 
 def _build_export(timestamp_ns: int, tables: dict[str, Any]) -> dict[str, Any]:
-    taken_at = timestamp_ns // NANOSECONDS_PER_SECOND
-    return {"name": str(timestamp_ns), "requested": taken_at, "due": taken_at, "state": "completed", "tables": tables}
+    created_at = timestamp_ns // NANOSECONDS_PER_SECOND
+    return {
+        "name": str(timestamp_ns),
+        "requested": created_at,
+        "due": created_at,
+        "state": "completed",
+        "tables": tables,
+    }
