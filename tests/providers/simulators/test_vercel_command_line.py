@@ -17,7 +17,7 @@ class VercelCli:
     """Runs `vercel …` against the simulator's dedicated port."""
 
     def __init__(self, simulators: Simulators, home: Path) -> None:
-        self._command_line = vercel_command_line.installed(home)
+        self._command_line = vercel_command_line.ensure_installed(home)
         self._api = simulators.get_root_url("vercel")
 
     def __call__(self, *arguments: str) -> CommandResult:
