@@ -13,6 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.picker import Choice, StaticPicker
+from rollback_portal.distribution import VERSION
 from rollback_portal.gallery import approval, run
 
 PAGES = ("parts", "now", "approval", "run", "question", "status", "log")
@@ -80,7 +81,8 @@ def _build_shell_context(now: datetime) -> dict[str, Any]:
             {"title": section, "url": f"#{section.lower()}", "current": section == "Rollbacks"}
             for section in NAV_SECTIONS
         ],
-        "organisation": {"name": "Motion Mavericks"},
+        "organisation": {"name": "Motion Mavericks", "pk": ""},
+        "version": VERSION,
         "organisations": [{"name": "Motion Mavericks", "id": 1, "current": True}, {"name": "PartPulse", "id": 2}],
         "person": {"name": "Priya Nair", "email": "priya@motion-mavericks.example"},
         "pending_items": [pending_item],
