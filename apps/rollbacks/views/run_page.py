@@ -86,6 +86,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     blocker = describe_blocker(steps, frozen=bool(freezes or frozen_steps), worker_count=worker_count)
     recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blocker)
     changes = get_changes(steps, plan)
+    is_awaiting_votes = rollback.question.state == "open"
     return {
         "rollback": rollback,
         "incident": rollback.incident,
@@ -117,9 +118,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "forward_url": reverse("rollbacks:forward", args=[rollback.environment_id]),
         "entries": list_run_entries(rollback, plan),
         "approval_card": approval_card,
-        "control_changes": describe_recent_changes(rollback.organisation_id)
-        if rollback.question.state == "open"
-        else [],
+        "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
         "step_approval_cards": _list_step_approval_cards(rollback, steps),
         "checklists": rollback.incident.checklists.prefetch_related("items__ticks__person"),
         "now": now,
