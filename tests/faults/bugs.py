@@ -307,7 +307,7 @@ def _disable_deadline(self: lease.Heartbeat, seconds: float) -> None:
 
 
 register_bug(
-    14, "heartbeat-without-progress", "V8", process=[patch_attribute(lease.Heartbeat, "phase", _disable_deadline)]
+    14, "heartbeat-without-progress", "V8", process=[patch_attribute(lease.Heartbeat, "start_phase", _disable_deadline)]
 )
 register_bug(
     15,

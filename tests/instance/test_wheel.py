@@ -17,9 +17,9 @@ BUNDLED_FOLDERS = ("apps", "templates", "static", "playbooks")
 SMOKE_SCRIPT = """
 import sys
 from rollback_portal import command, distribution
-from rollback_portal.instance import programs
+from rollback_portal.instance import binaries
 audit_command = distribution.format_command("portal audit verify")
-print(audit_command, *distribution.get_default_data_dirs(), programs.RUNTIME.exists(), sep="|")
+print(audit_command, *distribution.get_default_data_dirs(), binaries.RUNTIME_LOCK.exists(), sep="|")
 sys.argv = ["rollback-portal", "--version"]
 command.main()
 """

@@ -10,7 +10,7 @@ from rollback_portal.thread_watchdog import EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_ME
 
 SCRIPT_PRELUDE = """
 import os, sys, threading
-from rollback_portal import lost_threads
+from rollback_portal import thread_watchdog
 
 class WithoutMemory(threading.Thread):
     def _bootstrap(self):  # what the new thread is to run first
@@ -20,12 +20,12 @@ class Careless:
     def __del__(self):
         raise ValueError("told as ever")
 
-lost_threads.watch()
+thread_watchdog.install()
 """
 
 
 def run_script(code: str) -> subprocess.CompletedProcess[bytes]:
-    """Run `code` in a subprocess with `lost_threads.watch()` installed."""
+    """Run `code` in a subprocess with `thread_watchdog.install()` installed."""
     return subprocess.run([sys.executable, "-c", SCRIPT_PRELUDE + code], cwd=ROOT, capture_output=True, timeout=30)
 
 
