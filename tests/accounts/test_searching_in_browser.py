@@ -22,7 +22,10 @@ def test_list_filters_while_typing(settings: Any, ada: Person) -> None:
         sign_in_with_password(page, ada.email)
         page.wait_for_url("**/")
         page.goto("/people/")
+        # Input that arrives before htmx has attached its listener triggers no search.
+        expect(page.get_by_role("searchbox")).to_have_attribute("data-htmx-powered", "true")
         page.keyboard.press("/")
+        expect(page.get_by_role("searchbox")).to_be_focused()
         page.keyboard.type("engineer")
         expect(page.get_by_text("22 of 23 people")).to_be_visible()
         page.keyboard.type(" quill")  # the field still has focus
