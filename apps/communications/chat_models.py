@@ -49,8 +49,8 @@ class ChatAccount(OrganisationRow):
 class LiveMessageKind(models.TextChoices):
     """What a self-updating message displays."""
 
-    QUESTION = "question", "how a question stands"
-    INCIDENT = "incident", "how an incident stands"
+    QUESTION = "question", "Approval request status"
+    INCIDENT = "incident", "Incident status"
 
 
 class LivingNotice(OrganisationRow):

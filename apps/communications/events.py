@@ -2,52 +2,46 @@
 
 from apps.timeline.event_kinds import register_event_kind
 
-UPDATE_POSTED = register_event_kind("update.posted", "{actor} told {whom}: {text}")
-UPDATE_CORRECTED = register_event_kind("update.corrected", "{actor} corrected what {whom} read: {text}")
+UPDATE_POSTED = register_event_kind("update.posted", "{actor} posted an update for {whom}: {text}")
+UPDATE_CORRECTED = register_event_kind("update.corrected", "{actor} edited an update for {whom}: {text}")
 UPDATE_PROPOSED = register_event_kind("update.proposed", "{actor} requested approval of an update for {whom}: {text}")
 INCIDENT_MARKED_PRIVATE = register_event_kind(
-    "incident.kept_from_public", "{actor} decided that this is not for the public: {reason}"
+    "incident.kept_from_public", "{actor} marked the incident as not public: {reason}"
 )
 MAINTENANCE_ANNOUNCED = register_event_kind(
-    "maintenance.announced", "{actor} announced maintenance from {since} to {until}: {title}"
+    "maintenance.announced", "{actor} scheduled maintenance from {since} to {until}: {title}"
 )
 MAINTENANCE_CHANGED = register_event_kind(
-    "maintenance.changed", "{actor} changed the maintenance “{title}”, now from {since} to {until}"
+    "maintenance.changed", "{actor} updated maintenance “{title}”, now scheduled from {since} to {until}"
 )
-MAINTENANCE_CANCELLED = register_event_kind("maintenance.cancelled", "{actor} cancelled the maintenance “{title}”")
-LINK_SHARED = register_event_kind("link.shared", "{actor} made a link for {whom}")
-LINK_REVOKED = register_event_kind("link.revoked", "{actor} revoked a link for {whom}")
-PAGE_OPENED = register_event_kind("status_page.opened", "{actor} opened the status page to everybody, with {parts}")
-PAGE_CLOSED = register_event_kind("status_page.closed", "{actor} closed the status page")
-PAGE_CHANGED = register_event_kind("status_page.changed", "{actor} changed the status page, which shows {parts}")
-ROUTE_CREATED = register_event_kind("route.made", "{actor} lets {name} hear what {whom} hear, by {connection}")
-ROUTE_RETIRED = register_event_kind("route.retired", "{actor} stopped notifications to {name}")
+MAINTENANCE_CANCELLED = register_event_kind("maintenance.cancelled", "{actor} cancelled maintenance “{title}”")
+LINK_SHARED = register_event_kind("link.shared", "{actor} created a share link for {whom}")
+LINK_REVOKED = register_event_kind("link.revoked", "{actor} revoked a share link for {whom}")
+PAGE_OPENED = register_event_kind("status_page.opened", "{actor} published the status page. Components: {parts}")
+PAGE_CLOSED = register_event_kind("status_page.closed", "{actor} unpublished the status page")
+PAGE_CHANGED = register_event_kind("status_page.changed", "{actor} updated the status page. Components: {parts}")
+ROUTE_CREATED = register_event_kind(
+    "route.made", "{actor} created notification rule {name}, which sends updates for {whom} via {connection}"
+)
+ROUTE_RETIRED = register_event_kind("route.retired", "{actor} deleted notification rule {name}")
 UPDATE_DEADLINE_SET = register_event_kind(
-    "update.promised", "The message “{name}” promises the next update by {promised}"
+    "update.promised", "Message “{name}” set the next update deadline to {promised}"
 )
 UPDATE_OVERDUE = register_event_kind("update.overdue", "The status update due at {promised} is overdue")
-NOTICE_DELIVERED = register_event_kind("notice.delivered", "{channel} was told: {message}")
+NOTICE_DELIVERED = register_event_kind("notice.delivered", "Notified {channel}: {message}")
 NOTICE_RESENT_UNVERIFIED = register_event_kind(
     "notice.sent_blindly",
-    "{channel} is told, perhaps a second time, because nobody could read whether an earlier try had arrived: {message}",
+    "Resending to {channel} because an earlier delivery could not be verified (possible duplicate): {message}",
 )
 CHANNEL_MENTIONS_CHANGED = register_event_kind(
-    "loudness.changed", "{actor} has whole channels called at {everybody}, and who is there at {present}"
+    "loudness.changed", "{actor} updated channel mentions (@channel: {everybody}; @here: {present})"
 )
-CHAT_GROUPS_SET = register_event_kind(
-    "chat_group.named", "{actor} named the groups of {name} that are called for {roles}"
-)
-EXTERNAL_INCIDENT_LINKED = register_event_kind(
-    "counterpart.named", "{actor} said that {reference} in {connection} goes with it"
-)
-CHAT_LINKED = register_event_kind("chat_account.linked", "{actor} lets {account} in {place} answer for them")
-CHAT_UNLINKED = register_event_kind(
-    "chat_account.ended", "{actor} no longer lets {account} in {place} answer for anybody"
-)
-DEVICE_ADDED = register_event_kind("device.added", "{actor} gets notifications on {device}")
-DEVICE_REMOVED = register_event_kind("device.ended", "{name} gets no more notifications on {device}{because}")
-SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "The update goes by mail to {readers}")
-SUBSCRIBER_ERASED = register_event_kind(
-    "subscribers.erased", "{actor} erased the mail address of somebody who had subscribed"
-)
-NOTICE_FAILED = register_event_kind("notice.given_up", "{channel} could not be told: {message}. {why}")
+CHAT_GROUPS_SET = register_event_kind("chat_group.named", "{actor} mapped {roles} to user groups in {name}")
+EXTERNAL_INCIDENT_LINKED = register_event_kind("counterpart.named", "{actor} linked {connection} incident {reference}")
+CHAT_LINKED = register_event_kind("chat_account.linked", "{actor} linked chat account {account} in {place}")
+CHAT_UNLINKED = register_event_kind("chat_account.ended", "{actor} unlinked chat account {account} in {place}")
+DEVICE_ADDED = register_event_kind("device.added", "{actor} enabled push notifications on {device}")
+DEVICE_REMOVED = register_event_kind("device.ended", "Push notifications for {name} were disabled on {device}{because}")
+SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "Update queued for email delivery to {readers}")
+SUBSCRIBER_ERASED = register_event_kind("subscribers.erased", "{actor} deleted a subscriber's email address")
+NOTICE_FAILED = register_event_kind("notice.given_up", "Could not notify {channel}: {message}. {why}")

@@ -40,7 +40,9 @@ class Maintenance(OrganisationRow):
         """Return the state at `now`: cancelled, ahead, under_way or over."""
         if self.cancelled_at:
             return "cancelled"
-        return "ahead" if now < self.starts_at else "under_way" if now < self.ends_at else "over"
+        if now < self.starts_at:
+            return "ahead"
+        return "under_way" if now < self.ends_at else "over"
 
 
 class MaintenancePart(OrganisationRow):

@@ -136,7 +136,7 @@ class Link(OrganisationRow):
 
     @property
     def over(self) -> str:
-        """ "revoked" or "expired", or an empty string while the link is valid."""
+        """Why the link is no longer valid ("revoked" or "expired"), or an empty string while it is valid."""
         if self.revoked_at:
             return "revoked"
         return "expired" if self.expires_at and self.expires_at <= timezone.now() else ""
@@ -168,9 +168,9 @@ class Component(OrganisationRow):
 class RouteTiming(models.TextChoices):
     """When a route's recipients are notified of an incident."""
 
-    AT_ONCE = "at_once", "at once"
-    ASSESSED = "assessed", "once the cause is known"
-    BY_HAND = "by_hand", "only when somebody chooses them"
+    AT_ONCE = "at_once", "Immediately"
+    ASSESSED = "assessed", "Once the cause is identified"
+    BY_HAND = "by_hand", "Only when selected manually"
 
 
 class Route(OrganisationRow):
@@ -204,11 +204,11 @@ class Route(OrganisationRow):
 class PersonalChannel(models.TextChoices):
     """A channel for notifying an individual, which they can disable."""
 
-    MAIL = "mail", "mail"
-    PHONE = "phone", "notification"
+    MAIL = "mail", "email"
+    PHONE = "phone", "push notification"
     CHAT = "chat", "chat"
-    TEXT = "text", "text"
-    CALL = "call", "call"
+    TEXT = "text", "SMS"
+    CALL = "call", "phone call"
 
 
 TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
@@ -317,7 +317,9 @@ class Subscription(OrganisationRow):
     @property
     def state(self) -> str:
         """The state: `waiting` (unconfirmed), `heard` (active) or `paused`."""
-        return "waiting" if self.confirmed_at is None else "paused" if self.paused_at else "heard"
+        if self.confirmed_at is None:
+            return "waiting"
+        return "paused" if self.paused_at else "heard"
 
 
 class ChosenPart(OrganisationRow):

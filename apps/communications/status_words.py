@@ -1,6 +1,6 @@
 """All user-facing text of the incident status page, the organisation's status page and subscriber emails.
 
-Templates use `{% status_words as labels %}` and `{{ labels.LATE }}`. Phase names are the labels of `IncidentState`,
+Templates use `{% status_words as labels %}` and `{{ labels.UPDATE_OVERDUE }}`. Phase names are the labels of `IncidentState`,
 because the team sees the same ones.
 """
 
@@ -12,109 +12,109 @@ S = IncidentState
 
 # Public description of each incident phase.
 PHASES = {
-    S.INVESTIGATING: "We are looking into it.",
-    S.IDENTIFIED: "We know the cause and are fixing it.",
-    S.ROLLING_BACK: "We are rolling back a recent change. You do not need to do anything.",
-    S.MONITORING: "The change has been rolled back. We are monitoring the result.",
-    S.RESOLVED: "This is resolved. You do not need to do anything.",
+    S.INVESTIGATING: "We are investigating this issue.",
+    S.IDENTIFIED: "We have identified the cause and are working on a fix.",
+    S.ROLLING_BACK: "We are rolling back a recent change. No action is required on your part.",
+    S.MONITORING: "The change has been rolled back. We are monitoring the results.",
+    S.RESOLVED: "This incident has been resolved. No action is required on your part.",
 }
 
-ENDED_WHILE_FAILING = "We have ended our work on this. Some requests may still fail."
+ENDED_WHILE_FAILING = "We have closed this incident. Some requests may still fail."
 
 # Labels for the status of one component, and for the overall status, which is that of the worst component.
 PARTS = {
-    "working": "Working",
+    "working": "Operational",
     "recovering": "Recovering",
-    "degraded": "Slow or partly failing",
+    "degraded": "Degraded performance",
     "delayed": "Delayed",
-    "failing": "Failing",
-    "maintenance": "Under maintenance",
-    "unknown": "Not confirmed",
+    "failing": "Outage",
+    "maintenance": "Maintenance",
+    "unknown": "Unknown",
 }
-ALL_PARTS = {
-    "working": "No problems reported",
-    "maintenance": "Maintenance is under way",
-    "unknown": "We cannot confirm at the moment that everything works",
+OVERALL_STATUS_LABELS = {
+    "working": "All systems operational",
+    "maintenance": "Maintenance in progress",
+    "unknown": "Status of some systems is unknown",
     "recovering": "Recovering",
-    "degraded": "Some services have problems",
-    "failing": "Some services are down",
+    "degraded": "Some systems are degraded",
+    "failing": "Some systems are experiencing an outage",
 }
-ALL_THE_TIME = "working all the time"
+ALL_THE_TIME = "no downtime"
 
 # Incident status page.
-WHERE_IT_STANDS = "Status"
-PROMISED = "Next update by"
-LATE = "The next update is overdue. It was due"
-NOT_PROMISED = "No time is set for the next update."
-NONE_PLANNED = "No further update is planned."
-LAST_UPDATE = "Last update"
-AFFECTED = "What is affected"
-PART, NOW = "Part", "Now"
-HOW_OFTEN = "How often it fails"
-FAILING_REQUESTS = "Requests that fail"
+STATUS_HEADING = "Status"
+NEXT_UPDATE_BY = "Next update by"
+UPDATE_OVERDUE = "Update overdue. Expected by"
+NO_UPDATE_SCHEDULED = "No update is scheduled."
+NO_FURTHER_UPDATES = "No further updates are planned."
+LAST_UPDATE = "Last updated"
+AFFECTED = "Affected components"
+COMPONENT_COLUMN, STATUS_COLUMN = "Component", "Status"
+ERROR_RATE_HEADING = "Error rate"
+FAILING_REQUESTS = "Failed requests"
 EDITED = "edited"
 UPDATES_HEADING = "Updates"
 NEWEST_FIRST, OLDEST_FIRST = "Newest first", "Oldest first"
-NOTHING_TOLD = "No updates yet"
-NOTHING_WAS_TOLD = "No updates were posted"
-IT_IS_OVER = "This was resolved before anything was posted here."
-FIRST_WORDS_FOLLOW = "The first update will appear here."
+NO_UPDATES_YET = "No updates yet"
+NO_UPDATES_POSTED = "No updates were posted"
+RESOLVED_WITHOUT_UPDATES = "This incident was resolved before any updates were posted."
+FIRST_UPDATE_HINT = "The first update will appear here."
 
 # Organisation status page, and the banner that the organisation's applications embed.
 AS_OF = "As of"
-PROBLEM_WITH = "A problem with {part}"
-DOES_NOT_WORK = "What does not work:"
-WORDS_FOLLOW = f"{PHASES[S.INVESTIGATING]} Updates follow here."
-MAIL_ME = "Email me updates"
-IN_ORDER_AT = "Last measured in order:"
-MAINTENANCE = "Planned maintenance"
-MAINTENANCE_CHANGED, MAINTENANCE_CANCELLED = "Maintenance changed", "Maintenance cancelled"
-AFFECTS = "Affects:"
-YOUR_TIME = "Your time:"
-CANCELLED, OVER = "cancelled", "over"
-DAYS_SHOWN = "The last 90 days"
-NO_PARTS = "Nothing is shown here yet."
-BEFORE = "Past incidents"
-NOTHING_BEFORE = "Nothing in the last 90 days"
-HISTORY_HINT = "Past incidents stay here."
+GENERIC_INCIDENT_TITLE = "Issue affecting {part}"
+AFFECTED_COMPONENTS = "Affected components:"
+UPDATES_TO_FOLLOW = f"{PHASES[S.INVESTIGATING]} Updates will be posted here."
+SUBSCRIBE_TO_INCIDENT = "Subscribe to this incident"
+LAST_OPERATIONAL = "Last confirmed operational:"
+MAINTENANCE = "Scheduled maintenance"
+MAINTENANCE_CHANGED, MAINTENANCE_CANCELLED = "Maintenance updated", "Maintenance cancelled"
+AFFECTS = "Affected components:"
+YOUR_TIME = "Local time:"
+CANCELLED, COMPLETED = "cancelled", "completed"
+DAYS_SHOWN = "Last 90 days"
+NO_COMPONENTS = "No components have been added yet."
+PAST_INCIDENTS = "Past incidents"
+NO_PAST_INCIDENTS = "No incidents in the last 90 days"
+HISTORY_HINT = "Resolved incidents appear here."
 FEED, CALENDAR = "Feed", "Calendar"
-WORKING_ON = "We are working on it: {title}."
+ONGOING_INCIDENT = "Ongoing incident: {title}."
 
 # Page footer.
-FOR_PEOPLE_OF = "This page is for people of"
-FOR_WHOEVER_HAS_IT = "Everybody with this link can read this page"
-UPDATES_ITSELF = "This page updates automatically."
+VISIBLE_TO_MEMBERS = "Visible to members of"
+VISIBLE_WITH_LINK = "Anyone with the link can view this page"
+AUTO_REFRESH = "This page updates automatically."
 TIMES_ARE_IN = "Times are in"
-GET_MAILS = "Get updates by email"
-GETS_MAILS = "Updates go to your mailbox"
+SUBSCRIBE = "Subscribe to updates"
+MANAGE_SUBSCRIPTION = "Manage subscription"
 PRINT = "Print"
-TO_INCIDENT = "Incident"
-TO_EVERYTHING = "Status page"
+INCIDENT_LINK = "Incident"
+STATUS_PAGE_LINK = "Status page"
 
 # Subscriber emails.
 ABOUT_INCIDENT = "about “{title}”"
-ABOUT_ALL = "when something does not work"
-MAIL_QUESTION = "Confirm status emails from {name}"
-MAIL_QUESTION_TEXT = """\
-Somebody asked {name} to send status emails to this address {about}.
+ABOUT_ALL = "about incidents and maintenance"
+CONFIRMATION_SUBJECT = "Confirm your subscription to {name} status updates"
+CONFIRMATION_BODY = """\
+We received a request to subscribe this email address to {name} status updates {about}.
 
-To get them, confirm within a day:
+Confirm your subscription within 24 hours:
 {page}
 
-If this was not you, do nothing. We will not write again.
+If you did not request this, you can ignore this email. You will not be subscribed.
 """
-MAIL_KNOWN = "You already get status emails from {name}"
-MAIL_KNOWN_TEXT = """\
-You already get emails from {name} {about}. Somebody has asked for them again.
+ALREADY_SUBSCRIBED_SUBJECT = "You are already subscribed to {name} status updates"
+ALREADY_SUBSCRIBED_BODY = """\
+We received a subscription request for this email address, but you are already subscribed to {name} updates {about}.
 
-Change or stop them:
+Manage your subscription or unsubscribe:
 {page}
 """
-MAIL_PROMISED = "Next update by {time}."
-MAIL_PAGE = "Status page:\n{page}"
+EMAIL_NEXT_UPDATE = "Next update by {time}."
+EMAIL_STATUS_PAGE = "Status page:\n{page}"
 
 # Invalid links.
-LINK_BROKEN = "This link is not complete, or was changed on its way. Copy it again from the {source} that brought it."
-LINK_OVER = "This link {ended}. Ask the person who gave it to you for a new one."
-EXPIRED, WITHDRAWN = "has expired", "was withdrawn"
-NO_PAGE = "There is no status page at this address."
+LINK_INVALID = "This link is incomplete or invalid. Copy the full link from the original {source}."
+LINK_INACTIVE = "This link {ended}. Ask the sender for a new link."
+EXPIRED, REVOKED = "has expired", "has been revoked"
+NO_PAGE = "Status page not found."

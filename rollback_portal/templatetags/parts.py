@@ -81,7 +81,7 @@ def zone_words() -> str:
 
 @register.simple_tag(name="status_words")
 def get_status_page_labels() -> ModuleType:
-    """Return the status page labels module: `{% status_words as labels %}`, then `{{ labels.LATE }}`."""
+    """Return the status page labels module: `{% status_words as labels %}`, then `{{ labels.UPDATE_OVERDUE }}`."""
     return status_words
 
 

@@ -26,25 +26,24 @@ class NewChatAccount(rest_api.Body):
     ticket: str = Field(max_length=2000)
 
 
-@router.get("/chat-accounts", response=dict, summary="Accounts in chats that answer for me")
+@router.get("/chat-accounts", response=dict, summary="List your linked chat accounts")
 def list_chat_accounts(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first, including unlinked and expired accounts."""
     own_accounts = ChatAccount.objects.filter(person=rest_api.require_person(request))
     return rest_api.paginate(request, own_accounts, order="linked_at", render=as_json)
 
 
-@router.post("/chat-accounts", response={201: dict}, summary="Let an account in a chat answer for me")
+@router.post("/chat-accounts", response={201: dict}, summary="Link a chat account")
 @rest_api.idempotent
 def create_chat_account(request: Request, body: NewChatAccount) -> Status:
     """The token is single-use and expires 15 minutes after the button press."""
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
-    return Status(
-        201, as_json(accounts.link_account(accounts.parse_link_token(body.ticket, person.organisation_id), by=person))
-    )
+    token = accounts.parse_link_token(body.ticket, person.organisation_id)
+    return Status(201, as_json(accounts.link_account(token, by=person)))
 
 
-@router.delete("/chat-accounts/{id}", response={204: None}, summary="Let an account in a chat answer for nobody")
+@router.delete("/chat-accounts/{id}", response={204: None}, summary="Unlink a chat account")
 def delete_chat_account(request: Request, id: str) -> Status:
     """You can unlink your own accounts; administrators can unlink any. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -56,21 +55,21 @@ class NewLoudness(rest_api.Body):
     """The severities, such as P0, at which a whole channel is mentioned."""
 
     everybody: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
-        [], max_length=10, description="At these everybody in the channel is called"
+        [], max_length=10, description="Severities that trigger an @channel mention (all members)"
     )
     present: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
-        [], max_length=10, description="At these only who is there just now"
+        [], max_length=10, description="Severities that trigger an @here mention (active members only)"
     )
 
 
-@router.get("/loudness", response=dict, summary="At which severities whole channels are called")
+@router.get("/loudness", response=dict, summary="Get @channel mention settings")
 def get_loudness(request: Request) -> dict[str, Any]:
-    """Defaults to no severities."""
+    """Channel mentions are off for all severities by default."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return serialize_mention_policy(outbox.get_mention_policy(request.organisation.pk))
 
 
-@router.put("/loudness", response=dict, summary="Say at which severities whole channels are called")
+@router.put("/loudness", response=dict, summary="Update @channel mention settings")
 def put_loudness(request: Request, body: NewLoudness) -> dict[str, Any]:
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -81,17 +80,17 @@ def put_loudness(request: Request, body: NewLoudness) -> dict[str, Any]:
 class NewGroups(rest_api.Body):
     """The complete mapping. For an omitted role, its members are mentioned individually."""
 
-    groups: dict[str, str] = Field({}, description="The id of a group in the chat, such as S0614TZR7, by role")
+    groups: dict[str, str] = Field({}, description="Map of role to chat user group ID, such as S0614TZR7")
 
 
-@router.get("/connections/{id}/groups", response=dict, summary="Which groups of a chat are called for roles")
+@router.get("/connections/{id}/groups", response=dict, summary="Get the chat groups mapped to roles")
 def get_groups(request: Request, id: str) -> dict[str, Any]:
     """When an internal update contains a role such as `@engineering-lead`, the mapped group is mentioned."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return {"groups": role_mentions.get_groups(rest_api.get_or_404(Connection, request, pk=id))}
 
 
-@router.put("/connections/{id}/groups", response=dict, summary="Name the groups of a chat that are called for roles")
+@router.put("/connections/{id}/groups", response=dict, summary="Map roles to chat groups")
 def put_groups(request: Request, id: str, body: NewGroups) -> dict[str, Any]:
     """Replaces the mapping. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -102,11 +101,11 @@ def put_groups(request: Request, id: str, body: NewGroups) -> dict[str, Any]:
 class NewCounterpart(rest_api.Body):
     """An incident in an external system."""
 
-    connection: str = Field(description="The id of a connection that pages people")
-    reference: str = Field(max_length=500, description="Its number, id or address there")
+    connection: str = Field(description="ID of a paging connection")
+    reference: str = Field(max_length=500, description="Number, ID or URL of the external incident")
 
 
-@router.get("/incidents/{id}/counterparts", response=dict, summary="Which incidents elsewhere go with this one")
+@router.get("/incidents/{id}/counterparts", response=dict, summary="List linked incidents")
 def list_counterparts(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """One entry per paging connection. `reference` is null if no incident has been linked."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -118,7 +117,7 @@ def list_counterparts(request: Request, id: str, listing: Query[rest_api.Listing
     )
 
 
-@router.put("/incidents/{id}/counterparts", response=dict, summary="Say which incident elsewhere goes with this one")
+@router.put("/incidents/{id}/counterparts", response=dict, summary="Link an external incident")
 def put_counterpart(request: Request, id: str, body: NewCounterpart) -> dict[str, Any]:
     """Updates that were waiting for this link are sent immediately."""
     rest_api.require_scope(request, rest_api.WRITE)

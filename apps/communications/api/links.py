@@ -21,12 +21,10 @@ class NewLink(rest_api.Body):
     """The link's audience and optional expiry."""
 
     audience: Annotated[str, rest_api.OneOf(shared_links.AUDIENCES)]
-    expires_at: rest_api.Timestamp | None = Field(
-        None, description="Without it, the link leads somewhere until it is revoked"
-    )
+    expires_at: rest_api.Timestamp | None = Field(None, description="If omitted, the link is valid until it is revoked")
 
 
-@router.get("/incidents/{id}/links", response=dict, summary="Links to the status timeline")
+@router.get("/incidents/{id}/links", response=dict, summary="List share links")
 def list_links(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first, including expired and revoked links.
 
@@ -37,7 +35,7 @@ def list_links(request: Request, id: str, listing: Query[rest_api.Listing]) -> d
     return rest_api.paginate(request, Link.objects.filter(incident=incident), order="created_at", render=as_json)
 
 
-@router.post("/incidents/{id}/links", response={201: dict}, summary="Make a link that needs no account")
+@router.post("/incidents/{id}/links", response={201: dict}, summary="Create a share link")
 @rest_api.idempotent
 def create_link(request: Request, id: str, body: NewLink) -> Status:
     """`url` is the status page; `<url>/stream` serves its timeline as server-sent events."""
@@ -47,7 +45,7 @@ def create_link(request: Request, id: str, body: NewLink) -> Status:
     return Status(201, as_json(link))
 
 
-@router.delete("/links/{id}", response={204: None}, summary="Revoke a link")
+@router.delete("/links/{id}", response={204: None}, summary="Revoke a share link")
 def delete_link(request: Request, id: str) -> Status:
     """The page becomes unavailable immediately and open streams close within seconds. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)

@@ -27,20 +27,20 @@ router = Router(tags=["communications"])
 class Work(rest_api.Body):
     """A maintenance announcement: customer-facing text, schedule and affected components."""
 
-    title: str = Field("", description="Needed unless a release window gives it")
-    text: str = Field("", description="What customers notice")
+    title: str = Field("", description="Required unless `window` is set")
+    text: str = Field("", description="Expected customer impact")
     starts_at: rest_api.Timestamp | None = None
     ends_at: rest_api.Timestamp | None = None
-    parts: list[str] = Field([], max_length=200, description="Names of parts of the status page")
+    parts: list[str] = Field([], max_length=200, description="Names of the affected status page components")
 
 
 class NewWork(Work):
     """A new maintenance announcement. Omitted fields are taken from the release window, if one is given."""
 
-    window: str | None = Field(None, description="The id of a release window")
+    window: str | None = Field(None, description="ID of a release window")
 
 
-@router.get("/maintenance", response=dict, summary="Planned maintenance")
+@router.get("/maintenance", response=dict, summary="List scheduled maintenance")
 def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first, including completed and cancelled maintenance."""
     may_in_any_scope(request.actor, COMMUNICATE).raise_if_denied()
@@ -48,7 +48,7 @@ def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> dict
     return rest_api.paginate(request, announcements, order="id", render=as_json)
 
 
-@router.post("/maintenance", response={201: dict, 202: dict}, summary="Announce planned maintenance")
+@router.post("/maintenance", response={201: dict, 202: dict}, summary="Schedule maintenance")
 @rest_api.idempotent
 def create_maintenance(request: Request, body: NewWork) -> Status:
     """Publishes to the status page and its subscribers immediately, or returns 202 with `approval` if approval is
@@ -62,7 +62,7 @@ def create_maintenance(request: Request, body: NewWork) -> Status:
     )
 
 
-@router.put("/maintenance/{id}", response={200: dict, 202: dict}, summary="Change announced maintenance")
+@router.put("/maintenance/{id}", response={200: dict, 202: dict}, summary="Update scheduled maintenance")
 def put_maintenance(request: Request, id: str, body: Work) -> Status:
     """Replaces the announcement. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -70,7 +70,7 @@ def put_maintenance(request: Request, id: str, body: Work) -> Status:
     return _build_response(lifecycle.revise(maintenance, _build_announcement(request, body, None), by=request.actor))
 
 
-@router.delete("/maintenance/{id}", response={204: None}, summary="Cancel announced maintenance")
+@router.delete("/maintenance/{id}", response={204: None}, summary="Cancel scheduled maintenance")
 def delete_maintenance(request: Request, id: str) -> Status:
     """The maintenance remains on the status page, marked as cancelled. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -96,9 +96,13 @@ def as_json(maintenance: Maintenance) -> dict[str, Any]:
 
 
 def _build_announcement(request: Request, body: Work, window: ReleaseWindow | None) -> Announcement:
-    starts_at, ends_at = (getattr(body, name) or getattr(window, name, None) for name in ("starts_at", "ends_at"))
+    """Build an announcement from the request body, using the release window for omitted fields."""
+    starts_at = body.starts_at or (window.starts_at if window else None)
+    ends_at = body.ends_at or (window.ends_at if window else None)
     if starts_at is None or ends_at is None:
-        raise InvalidInputError("Say when it begins and ends.", field="starts_at" if starts_at is None else "ends_at")
+        raise InvalidInputError(
+            "Start and end times are required.", field="starts_at" if starts_at is None else "ends_at"
+        )
     all_components = Component.objects.filter(organisation=request.organisation)
     if window and not body.parts:
         components = list(all_components.filter(environment=window.environment_id))
@@ -109,6 +113,7 @@ def _build_announcement(request: Request, body: Work, window: ReleaseWindow | No
 
 
 def _build_response(outcome: Maintenance | Question, *, created: bool = False) -> Status:
+    """Return the maintenance, or 202 with the approval request if approval is pending."""
     if isinstance(outcome, Question):
         return Status(202, {"approval": str(outcome.pk), "html_url": settings.BASE_URL + outcome.url})
     return Status(201 if created else 200, as_json(outcome))

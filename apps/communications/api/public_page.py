@@ -23,20 +23,22 @@ router = Router(tags=["communications"])
 class Page(rest_api.Body):
     """The complete status page configuration. Anything omitted is removed."""
 
-    open: bool = Field(description="Whether everybody may read it")
-    words: str = Field("", description="A sentence at its top")
-    parts: dict[str, str] = Field({}, description="What everybody calls an environment, by its id, in their order")
-    mail: str | None = Field(None, description="The id of the connection that mails subscribers; none: nobody can")
+    open: bool = Field(description="Whether the page is publicly accessible")
+    words: str = Field("", description="Introduction shown at the top of the page")
+    parts: dict[str, str] = Field({}, description="Map of environment ID to public component name, in display order")
+    mail: str | None = Field(
+        None, description="ID of the email connection for subscriber notifications. If null, subscriptions are disabled"
+    )
 
 
-@router.get("/status-page", response=dict, summary="The status page for everybody")
+@router.get("/status-page", response=dict, summary="Get status page settings")
 def get_status_page(request: Request) -> dict[str, Any]:
-    """`url` is the page's public URL, available once the page is open."""
+    """`url` is the page's public URL, available while `open` is true."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return as_json(request.organisation)
 
 
-@router.put("/status-page", response=dict, summary="Open, close or change the status page")
+@router.put("/status-page", response=dict, summary="Update status page settings")
 def put_status_page(request: Request, body: Page) -> dict[str, Any]:
     """Replaces the configuration. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)

@@ -1,4 +1,4 @@
-"""REST API for notification routes and message delivery status."""
+"""REST API for notification rules and message delivery status."""
 
 from __future__ import annotations
 
@@ -28,20 +28,22 @@ class NewRoute(rest_api.Body):
     """A recipient group and the connection used to notify it."""
 
     name: str
-    audience: Annotated[str, rest_api.OneOf(Visibility)] = Field(description="Whose words they hear")
-    connection: str = Field(description="The id of a connection that carries messages")
-    recipients: list[str] = Field([], description="Addresses, for mails")
+    audience: Annotated[str, rest_api.OneOf(Visibility)] = Field(description="Audience whose updates are sent")
+    connection: str = Field(description="ID of a messaging connection")
+    recipients: list[str] = Field([], description="Email addresses (email connections only)")
     moment: Annotated[str, rest_api.OneOf(RouteTiming)] = Field(
-        "at_once", description="assessed: once the cause is known"
+        "at_once", description="When to notify. `assessed` waits until the cause is identified"
     )
     only_visible: bool = False
-    service: str | None = Field(None, description="Only about the service of this slug")
-    client: str | None = Field(None, description="Only where this one of GET /clients is marked as affected")
+    service: str | None = Field(None, description="Service slug. Limits the rule to that service")
+    client: str | None = Field(
+        None, description="Client name from GET /clients. Limits the rule to incidents that affect that client"
+    )
 
 
-@router.get("/routes", response=dict, summary="Notification routes")
+@router.get("/routes", response=dict, summary="List notification rules")
 def list_routes(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Active routes, oldest first."""
+    """Active rules, oldest first."""
     may(request.actor, ADMINISTER).raise_if_denied()
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.actor).select_related(
         "service", "client"
@@ -49,7 +51,7 @@ def list_routes(request: Request, listing: Query[rest_api.Listing]) -> dict[str,
     return rest_api.paginate(request, active_routes, order="id", render=as_json)
 
 
-@router.post("/routes", response={201: dict}, summary="Let a group hear what is told")
+@router.post("/routes", response={201: dict}, summary="Create a notification rule")
 @rest_api.idempotent
 def create_route(request: Request, body: NewRoute) -> Status:
     """Takes effect from the next update."""
@@ -64,14 +66,14 @@ def create_route(request: Request, body: NewRoute) -> Status:
     return Status(201, as_json(route))
 
 
-@router.get("/channels", response=dict, summary="Every channel, and what goes there")
+@router.get("/channels", response=dict, summary="List channels and their message sources")
 def list_channels(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Derived from connections, published playbooks and routes."""
+    """Derived from connections, published playbooks and notification rules."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return rest_api.paginate_list(request, get_channel_inventory(request.actor), render=vars)
 
 
-@router.delete("/routes/{id}", response={204: None}, summary="Stop notifications to a group")
+@router.delete("/routes/{id}", response={204: None}, summary="Delete a notification rule")
 def delete_route(request: Request, id: str) -> Status:
     """Messages that are already queued are still delivered."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -79,7 +81,7 @@ def delete_route(request: Request, id: str) -> Status:
     return Status(204, None)
 
 
-@router.get("/incidents/{id}/messages", response=dict, summary="What was sent, and whether it arrived")
+@router.get("/incidents/{id}/messages", response=dict, summary="List notifications and their delivery status")
 def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -89,7 +91,7 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
 
 
 def as_json(route: Route) -> dict[str, Any]:
-    """Serialize a notification route."""
+    """Serialize a notification rule."""
     return {
         "id": str(route.pk),
         "name": route.name,

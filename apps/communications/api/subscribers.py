@@ -17,7 +17,7 @@ from apps.timeline.entries import format_timestamp
 router = Router(tags=["communications"])
 
 
-@router.get("/subscribers", response=dict, summary="Status page subscribers")
+@router.get("/subscribers", response=dict, summary="List status page subscribers")
 def list_subscribers(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Sorted by email address. Includes unconfirmed subscribers and those paused because emails bounced."""
     may(request.actor, ADMINISTER).raise_if_denied()
@@ -26,7 +26,7 @@ def list_subscribers(request: Request, listing: Query[rest_api.Listing]) -> dict
     )
 
 
-@router.delete("/subscribers/{id}", response={204: None}, summary="Erase a mail address")
+@router.delete("/subscribers/{id}", response={204: None}, summary="Delete a subscriber")
 def delete_subscriber(request: Request, id: str) -> Status:
     """Also deletes all other subscriptions of this email address."""
     rest_api.require_scope(request, rest_api.ADMIN)

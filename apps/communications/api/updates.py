@@ -47,15 +47,17 @@ class NewUpdate(rest_api.Body):
 
     audience: Annotated[str, rest_api.OneOf(Visibility)]
     text: str = ""
-    template: str | None = Field(None, description="The name of a message of the incident's playbook")
-    phase: Annotated[str, rest_api.OneOf(IncidentState)] | None = Field(None, description="As the incident stands.")
-    next_update_minutes: rest_api.Minutes | None = Field(
-        None, description="When they hear more, 1 to 10080 minutes from now"
+    template: str | None = Field(None, description="Name of a message template in the incident's playbook")
+    phase: Annotated[str, rest_api.OneOf(IncidentState)] | None = Field(
+        None, description="Defaults to the incident's current state"
     )
-    channel: str | None = Field(None, description="For internal ones: a chat channel. Without it, the template's")
+    next_update_minutes: rest_api.Minutes | None = Field(None, description="Minutes until the next update (1 to 10080)")
+    channel: str | None = Field(
+        None, description="Chat channel for internal updates. Defaults to the template's channel"
+    )
 
 
-@router.get("/incidents/{id}/updates", response=dict, summary="What was said")
+@router.get("/incidents/{id}/updates", response=dict, summary="List status updates")
 def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first. Internal updates are included only for callers with internal visibility."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -65,7 +67,7 @@ def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) ->
     return rest_api.paginate(request, updates, order="id", render=as_json)
 
 
-@router.post("/incidents/{id}/following", response={201: dict}, summary="Have its updates by mail")
+@router.post("/incidents/{id}/following", response={201: dict}, summary="Subscribe to incident updates by email")
 @rest_api.idempotent
 def create_following(request: Request, id: str) -> Status:
     """Emails stakeholder updates to the token's owner. `url` is the unsubscribe page."""
@@ -77,7 +79,7 @@ def create_following(request: Request, id: str) -> Status:
     )
 
 
-@router.get("/incidents/{id}/waiting-updates", response=dict, summary="Status updates waiting for approval")
+@router.get("/incidents/{id}/waiting-updates", response=dict, summary="List status updates pending approval")
 def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first. Requires internal visibility. `approval` is the id of the approval request."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -87,7 +89,7 @@ def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) ->
     )
 
 
-@router.post("/waiting-updates/{id}/withdrawal", response={200: dict}, summary="Take one's own waiting words back")
+@router.post("/waiting-updates/{id}/withdrawal", response={200: dict}, summary="Withdraw your pending status update")
 @rest_api.idempotent
 def create_withdrawal(request: Request, id: str) -> Status:
     """Possible only while the approval request is undecided. Nothing is published."""
@@ -96,7 +98,7 @@ def create_withdrawal(request: Request, id: str) -> Status:
     return Status(200, serialize_pending_update(approval.withdraw(pending_update, by=rest_api.require_person(request))))
 
 
-@router.post("/incidents/{id}/updates", response={201: dict, 202: dict}, summary="Tell an audience something")
+@router.post("/incidents/{id}/updates", response={201: dict, 202: dict}, summary="Post a status update")
 @rest_api.idempotent_after_reading
 def create_update(request: Request, id: str, body: NewUpdate) -> Callable[[], Status]:
     """Appears on the status page immediately, or returns 202 with `approval` if approval is required."""
@@ -108,17 +110,19 @@ def create_update(request: Request, id: str, body: NewUpdate) -> Callable[[], St
         template = render_template(incident, body.template)
         if template.problem:
             raise InvalidInputError(
-                f"{template.problem} Nothing was told.",
+                f"{template.problem} The update was not posted.",
                 field="template",
                 missing=fact_check.find_placeholders(template.text),
             )
-        text, channel = template.text, template.channel if channel is None else channel
+        text = template.text
+        if channel is None:
+            channel = template.channel
     if not text:
-        raise InvalidInputError("Give a text, or the name of a template.", field="text")
+        raise InvalidInputError("Either text or template is required.", field="text")
     return lambda: _post_update(request, incident, body, text, channel or "")
 
 
-@router.put("/updates/{id}", response={200: dict, 202: dict}, summary="Correct an update")
+@router.put("/updates/{id}", response={200: dict, 202: dict}, summary="Edit a status update")
 def put_update(request: Request, id: str, body: Correction) -> Status:
     """Pages mark the update as edited; no email is resent. Returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -126,7 +130,7 @@ def put_update(request: Request, id: str, body: Correction) -> Status:
     return _build_response(corrections.correct_update(update, by=request.actor, text=body.text), 200)
 
 
-@router.post("/incidents/{id}/public-silence", response={201: dict}, summary="Keep an incident from the public")
+@router.post("/incidents/{id}/public-silence", response={201: dict}, summary="Mark an incident as not public")
 @rest_api.idempotent
 def create_public_silence(request: Request, id: str, body: Silence) -> Status:
     """Stops the reminders to post a public update. A public update can still be posted later."""
@@ -154,6 +158,7 @@ def _post_update(request: Request, incident: Incident, body: NewUpdate, text: st
 
 
 def _build_response(outcome: Update | Question, status: int) -> Status:
+    """Return the update, or 202 with the pending update if it needs approval."""
     if isinstance(outcome, Question):
         pending_update = WaitingUpdate.objects.select_related("author", "incident", "question").get(question=outcome)
         return Status(202, serialize_pending_update(pending_update))
@@ -178,7 +183,7 @@ def as_json(update: Update) -> dict[str, Any]:
 
 
 def serialize_pending_update(pending_update: WaitingUpdate) -> dict[str, Any]:
-    """Serialize an update that is pending approval. Expects its incident, author and `question` to be loaded."""
+    """Serialize an update that is pending approval. Expects its incident, author and approval request to be loaded."""
     return {
         "id": str(pending_update.pk),
         "incident": str(pending_update.incident_id),

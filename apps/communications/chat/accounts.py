@@ -39,11 +39,9 @@ SALT = "communications.chat-account"
 SIGNER = signing.TimestampSigner(salt=SALT, sep=".")
 TOKEN_TTL = timedelta(minutes=15)
 LINK_TTL = timedelta(days=90)
-TOKEN_EXPIRED_MESSAGE = (
-    "This link has expired or was changed on its way. Press the button in the chat again to get a new one."  # noqa: S105
-)
-ALREADY_LINKED_MESSAGE = "This account answers for somebody else here already. They can end that on their profile."
-TOKEN_USED_MESSAGE = "This link was used already. Press the button in the chat again to get a new one."  # noqa: S105
+TOKEN_EXPIRED_MESSAGE = "This link is invalid or has expired. Click the button in the chat again to get a new link."  # noqa: S105
+ALREADY_LINKED_MESSAGE = "This chat account is already linked to another user. They can unlink it from their profile."
+TOKEN_USED_MESSAGE = "This link has already been used. Click the button in the chat again to get a new link."  # noqa: S105
 
 
 @dataclass(frozen=True)
@@ -81,9 +79,7 @@ def parse_link_token(signed_token: str, organisation_id: UUID) -> LinkToken:
         raise InvalidInputError(TOKEN_EXPIRED_MESSAGE, field="ticket") from None
     connection = Connection.objects.filter(pk=connection_id, organisation_id=organisation_id).first()
     if connection is None:
-        message = (
-            "This chat belongs to another organisation than the one you work in now. Change to it, then try again."
-        )
+        message = "This chat workspace belongs to a different organisation. Switch to that organisation and try again."
         raise InvalidInputError(message, field="ticket")
     return LinkToken(connection, team, account, name, nonce)
 
@@ -136,10 +132,10 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
             f"{TOKEN_USED_MESSAGE if is_token_used else ALREADY_LINKED_MESSAGE} Nothing was changed."
         ) from None
     record_event(events.CHAT_LINKED, chat_account, by=by, account=chat_account.name, place=chat_account.place)
-    text = f"What you press here counts as {by.name} in the Rollback Portal from now on."
+    text = f"This account is now linked to {by.name} in Rollback Portal. Your button clicks will be attributed to them."
     enqueue(
         token.connection,
-        f"{text} If that is not you, tell them.",
+        f"{text} If this is not you, contact them.",
         reason=f"linked:{chat_account.pk}",
         channel=chat_account.account,
     )
@@ -151,7 +147,7 @@ def unlink_account(account: ChatAccount, *, by: Person) -> ChatAccount:
     """Unlink a chat account. Only its owner or an administrator may do so. Idempotent."""
     account = ChatAccount.objects.select_for_update(of=["self"]).get(pk=account.pk)
     if account.person_id != by.pk and not may(by, ADMINISTER):
-        raise ForbiddenError("Only its person or an administrator can end this.")
+        raise ForbiddenError("Only the account owner or an administrator can unlink this account.")
     if account.ended_at is None:
         account.ended_at = database_now()
         account.save(update_fields=["ended_at"])
@@ -197,10 +193,10 @@ def get_mention_handles(connection: Connection, people: Iterable[Any]) -> dict[A
 
 
 def get_transport_label(notice: Notice) -> str:
-    """Return the name of the notice's connection or device, or "Mail" for the portal's email backend."""
+    """Return the name of the notification's connection or device, or "Email" for the portal's email backend."""
     if notice.connection is not None:
         return notice.connection.name
-    return notice.device.name if notice.device else "Mail"
+    return notice.device.name if notice.device else "Email"
 
 
 def get_recipient_label(notice: Notice) -> str:

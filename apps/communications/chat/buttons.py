@@ -28,23 +28,26 @@ from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Messa
 
 APPROVE, REJECT, READ = "approve", "reject", "read"
 VOTE_CONFIRMATIONS = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
-NOT_LINKED_MESSAGE = "Your vote was not counted: this chat account is not linked to the portal. Link it: {url}"
-REQUEST_MISSING_MESSAGE = "This request no longer exists. Nothing was counted."
+NOT_LINKED_MESSAGE = (
+    "Your decision was not recorded because this chat account is not linked to the portal. Link your account: {url}"
+)
+REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision was not recorded."
 
 
 def may_vote_in_chat(approval_request: Question) -> PermissionResult:
     """Check whether a request can be voted on by button: never for production or if details need review."""
     if _affects_production(approval_request):
-        return deny("Production changes are approved on their own page.")
+        return deny("Production changes must be approved in the portal.")
     if needs_no_approvers(approval_request):
-        return deny("Nobody has to approve this. Open its page to start it.")
+        return deny("No approval is required. Open the request in the portal to start it.")
     if approval_request.losses or approval_request.confirm:
-        return deny("Data loss must be accepted on its own page.")
+        return deny("Data loss must be accepted in the portal.")
     return ALLOWED
 
 
 def _affects_production(approval_request: Question) -> bool:
-    """Return True if the request affects production under any name, as evaluated when it was created."""
+    """Return True if the request affects production, using the scopes recorded when it was created, if any."""
+    # A request without an environment is treated as production, the stricter case.
     if approval_request.environment is None:
         return True
     decided_by = approval_request.rule.get("decided_by") or {"situation": {"places": []}}
@@ -56,9 +59,9 @@ def _affects_production(approval_request: Question) -> bool:
 def build_approval_buttons(approval_request: Question) -> tuple[Button, ...]:
     """Return the buttons for an approval message: vote buttons if allowed, and a link to the request."""
     if approval_request.state != "open":
-        return (Button("See the result", READ, url=get_request_url(approval_request)),)
+        return (Button("View result", READ, url=get_request_url(approval_request)),)
     link_button = Button(
-        "Read it first" if may_vote_in_chat(approval_request) else "Open it to vote",
+        "View details" if may_vote_in_chat(approval_request) else "Review request",
         READ,
         url=get_request_url(approval_request),
     )
@@ -67,7 +70,7 @@ def build_approval_buttons(approval_request: Question) -> tuple[Button, ...]:
     button_value = f"{approval_request.pk}:{approval_request.content_hash}"
     return (
         Button("Approve", APPROVE, button_value, tone="primary", confirm=f"Approve: {approval_request.title}"),
-        Button("Decline", REJECT, button_value, tone="danger"),
+        Button("Reject", REJECT, button_value, tone="danger"),
         link_button,
     )
 
@@ -82,7 +85,7 @@ def build_reply(text: str) -> Message:
     body, _, url = text.rpartition(" ")
     if not url.startswith(("https://", "http://")):
         return Message(text)
-    return Message(body, buttons=(Button("Open in the portal", READ, url=url),))
+    return Message(body, buttons=(Button("Open in portal", READ, url=url),))
 
 
 def handle_webhook(
@@ -111,8 +114,11 @@ def _describe_account_link(connection: Connection, interaction: ChatInteraction)
     """Return a reply that names the linked person, or explains how to link the account."""
     if person := accounts.find_linked_person(connection, interaction):
         profile_url = settings.BASE_URL + reverse("accounts:profile")
-        return f"What you press here counts as {person.name}. You can end that on your profile: {profile_url}"
-    return f"This chat account is not linked to the portal. Link it: {accounts.build_link_url(connection, interaction)}"
+        return f"This chat account is linked to {person.name}. You can unlink it in your profile: {profile_url}"
+    return (
+        "This chat account is not linked to the portal. Link your account: "
+        f"{accounts.build_link_url(connection, interaction)}"
+    )
 
 
 def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
@@ -125,10 +131,10 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
     if approval_request is None:
         return REQUEST_MISSING_MESSAGE
     if approval_request.state == "open" and not (permission := may_vote_in_chat(approval_request)):
-        return f"{permission.reason} Nothing was counted: {get_request_url(approval_request)}"
+        return f"{permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
     try:
         mfa_policy.may_proceed(person).raise_if_denied()
-        note = f"pressed in {connection.name}"
+        note = f"via {connection.name}"
         lifecycle.vote(approval_request, by=person, decision=interaction.action, content_hash=content_hash, note=note)
     except ApplicationError as error:
         return f"{error.message} {get_request_url(approval_request)}"

@@ -97,6 +97,7 @@ def _claim_due() -> list[LivingNotice]:
 
 
 def _refresh_message(live_notice: LivingNotice) -> bool:
+    """Edit the message if it is out of date and schedule the next check or retry. Return True if it was edited."""
     message, is_final = build_card(live_notice.notice, live_notice.shows)
     if compute_fingerprint(message) == live_notice.said:
         _save_result(live_notice, look_at=None if is_final else database_now() + RECHECK_INTERVAL)
@@ -122,14 +123,15 @@ def _edit_message(live_notice: LivingNotice, message: Message) -> Outcome:
     notice = live_notice.notice
     provider = get_chat_provider(notice.connection)
     if provider is None:
-        return Outcome(OutcomeKind.REJECTED, f"Messages in {notice.connection.name} cannot be changed.")
+        connection_name = notice.connection.name
+        return Outcome(OutcomeKind.REJECTED, f"{connection_name} does not support editing messages.")
     attempt = AttemptContext(str(notice.pk), str(uuid4()), str(notice.pk), notice.reason, TIMEOUT_SECONDS)
     try:
-        access = credentials.load_config(notice.connection)
+        config = credentials.load_config(notice.connection)
     except (DecryptionError, EncryptionKeysError) as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
     addressed_message = replace(message, channel=notice.channel)
-    return provider.update_message(access, notice.external_reference, addressed_message, attempt)
+    return provider.update_message(config, notice.external_reference, addressed_message, attempt)
 
 
 def _save_result(live_notice: LivingNotice, **fields: Any) -> None:
@@ -143,7 +145,7 @@ def _save_result(live_notice: LivingNotice, **fields: Any) -> None:
 
 
 TITLE_BY_STATE = {
-    "open": "Waiting for approval",
+    "open": "Pending approval",
     "granted": "Approved",
     "rejected": "Rejected",
     "expired": "Expired",
@@ -210,7 +212,7 @@ def _list_pending_approver_handles(approval_request: Question, connection: Conne
 
 
 def _is_internal_chat(connection: Connection) -> bool:
-    """Return True if only the team reads this chat, meaning that no external route uses it."""
+    """Return True if only the team reads this chat, meaning that no external notification rule uses it."""
     external_routes = Route.objects.filter(connection=connection, retired_at=None).exclude(audience=Visibility.INTERNAL)
     return not external_routes.exists()
 
@@ -222,11 +224,11 @@ def _build_internal_card(incident: Incident) -> Message:
         title=f"{incident.reference} {incident.severity}: {state_label}",
         text=incident.title,
         facts=(
-            f"Where: {location}",
-            f"Led by: {incident.commander.name if incident.commander else 'nobody yet'}",
+            f"Service: {location}",
+            f"Commander: {incident.commander.name if incident.commander else 'unassigned'}",
             *_iter_time_facts(incident),
         ),
-        buttons=(Button("Open the incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),),
+        buttons=(Button("View incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),),
     )
 
 
@@ -241,8 +243,8 @@ def _build_public_card(incident: Incident) -> Message:
 
 
 def _iter_time_facts(incident: Incident) -> Iterator[str]:
-    yield f"Since: {format_local_time(incident.organisation, incident.started_at)}"
+    yield f"Started: {format_local_time(incident.organisation, incident.started_at)}"
     if incident.resolved_at:
-        yield f"Until: {format_local_time(incident.organisation, incident.resolved_at)}"
+        yield f"Resolved: {format_local_time(incident.organisation, incident.resolved_at)}"
     elif incident.next_update_at:
         yield f"Next update: by {format_local_time(incident.organisation, incident.next_update_at)}"

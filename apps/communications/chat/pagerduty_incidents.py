@@ -36,10 +36,10 @@ def link_external_incident(incident: Incident, connection: Connection, reference
     """
     may_post_update(by, incident).raise_if_denied()
     if connection not in list_paging_connections(incident):
-        raise InvalidInputError("That system keeps no incidents of its own about this one.", field="connection")
+        raise InvalidInputError("This connection is not a paging connection for this incident.", field="connection")
     external_id = reference.strip().rstrip("/").rpartition("/")[2].lstrip("#")
     if not REFERENCE_RE.fullmatch(external_id):
-        raise InvalidInputError("Give its number or id, such as Q1ABCD2EFGH, or its address.", field="reference")
+        raise InvalidInputError("Enter the incident number, ID (such as Q1ABCD2EFGH) or URL.", field="reference")
     defaults = {"organisation_id": incident.organisation_id, "reference": external_id, "named_by_id": by.pk}
     external_incident, _ = Counterpart.objects.update_or_create(
         incident=incident, connection=connection, defaults=defaults
@@ -65,6 +65,7 @@ def get_reference(incident: Incident, connection: Connection) -> str:
     pages = Notice.objects.filter(incident=incident, connection=connection, update=None).exclude(external_reference="")
     if reference := pages.order_by("-created_at").values_list("external_reference", flat=True).first():
         return reference
+    # Fall back to the playbook input of the five most recent rollbacks.
     rollback_inputs = incident.rollbacks.order_by("-proposed_at").values_list("inputs", flat=True)
     candidates = (str(inputs.get(PLAYBOOK_INPUT_NAME) or "").strip() for inputs in rollback_inputs[:5])
     return next((candidate for candidate in candidates if REFERENCE_RE.fullmatch(candidate)), "")

@@ -68,15 +68,16 @@ def set_groups(connection: Connection, *, by: Principal, groups: Mapping[str, st
     roles = set(Role.objects.filter(organisation_id=connection.organisation_id).values_list("slug", flat=True))
     for role, group in cleaned_groups.items():
         if role not in roles:
-            raise InvalidInputError(f"There is no role “{role[:60]}”. Nothing was changed.", field="groups")
+            raise InvalidInputError(f"Role “{role[:60]}” not found. Nothing was changed.", field="groups")
         if not supports_groups(connection):
             raise InvalidInputError(
-                f"No groups can be called in {connection.name}. Nothing was changed.", field="groups"
+                f"{connection.name} does not support group mentions. Nothing was changed.", field="groups"
             )
         if not GROUP_ID_RE.match(group):
             raise InvalidInputError(
-                f"“{group[:40]}” is not the id of a group in a chat, such as S0614TZR7.", field="groups"
+                f"Invalid group ID “{group[:40]}”: expected an ID such as S0614TZR7.", field="groups"
             )
+    # Lock the connection to serialise concurrent replacements.
     Connection.objects.select_for_update(no_key=True).get(pk=connection.pk)
     if get_groups(connection) == cleaned_groups:
         return cleaned_groups
@@ -85,7 +86,7 @@ def set_groups(connection: Connection, *, by: Principal, groups: Mapping[str, st
         ChatGroup(organisation_id=connection.organisation_id, connection=connection, role=role, group=group)
         for role, group in cleaned_groups.items()
     )
-    roles_text = ", ".join(f"@{role}" for role in sorted(cleaned_groups)) or "no role"
+    roles_text = ", ".join(f"@{role}" for role in sorted(cleaned_groups)) or "no roles"
     record_event(events.CHAT_GROUPS_SET, connection, by=by, roles=roles_text, name=connection.name)
     return cleaned_groups
 

@@ -51,7 +51,9 @@ def request_approval(
     Idempotent: an open request with the same content and requester is returned instead.
     """
     if not isinstance(by, Person):
-        raise ForbiddenError("Others must approve this, so a person must request that. Use a personal token.")
+        raise ForbiddenError(
+            "This announcement requires approval, which only a user can request. Use a personal token."
+        )
     content = {
         **{name: _to_json_value(value) for name, value in fields.items()},
         "maintenance": _to_json_value(maintenance.pk if maintenance else None),
@@ -93,7 +95,8 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
     component_count = Component.objects.filter(organisation=pending.organisation, pk__in=announcement.parts).count()
     if announcement.ends_at <= timezone.now() or component_count != len(announcement.parts):
         raise ApplicationError(
-            "Its time is over, or a part left the status page. Nothing was announced. Announce it anew."
+            "The maintenance window has passed or a component was removed from the status page. Nothing was "
+            "published. Create a new announcement."
         )
     if pending.maintenance_id is None:
         window = ReleaseWindow.objects.filter(pk=pending.given["window"]).first() if pending.given["window"] else None
@@ -102,7 +105,7 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
     queryset = Maintenance.objects.select_for_update(of=("self",)).select_related("organisation")
     maintenance = queryset.get(pk=pending.maintenance_id)
     if maintenance.cancelled_at:
-        raise ApplicationError("The maintenance was cancelled meanwhile. Nothing was changed.")
+        raise ApplicationError("The maintenance has been cancelled. Nothing was changed.")
     save_revision(maintenance, announcement, by=pending.author)
 
 
@@ -116,10 +119,10 @@ def list_facts(approval_request: Question) -> list[Fact]:
     component_names = Component.objects.filter(pk__in=pending.given["parts"]).values_list("name", flat=True)
     return [
         Fact("Title", pending.given["title"]),
-        Fact("The exact words", pending.given["text"] or "none besides the title"),
-        Fact("When", f"{since} to {until}"),
-        Fact("Affected", ", ".join(component_names)),
-        Fact("If you approve", "It is published at once on the public status page, and subscribers are mailed."),
+        Fact("Message", pending.given["text"] or "None (title only)"),
+        Fact("Schedule", f"{since} to {until}"),
+        Fact("Affected components", ", ".join(component_names)),
+        Fact("On approval", "The announcement is published on the status page immediately and emailed to subscribers."),
     ]
 
 

@@ -36,7 +36,7 @@ def get_calendar(organisation_id: Any, now: datetime, *, since: datetime) -> Mai
     for maintenance in entries:
         by_state[maintenance.stage(now)].append(maintenance)
     past = [maintenance for maintenance in entries if maintenance.stage(now) in ("over", "cancelled")]
-    return MaintenanceCalendar(by_state["under_way"][::-1], by_state["ahead"][::-1], past)
+    return MaintenanceCalendar(in_progress=by_state["under_way"][::-1], upcoming=by_state["ahead"][::-1], past=past)
 
 
 def format_announcement(maintenance: Maintenance) -> tuple[str, str]:
@@ -49,9 +49,8 @@ def format_announcement(maintenance: Maintenance) -> tuple[str, str]:
     prefix = status_words.MAINTENANCE_CANCELLED if maintenance.cancelled_at else status_words.MAINTENANCE
     if maintenance.revision > 1 and not maintenance.cancelled_at:
         prefix = status_words.MAINTENANCE_CHANGED
-    return f"{prefix}: {maintenance.title}", "\n".join(
-        filter(None, (f"{since} – {until}", f"{status_words.AFFECTS} {component_names}", maintenance.text))
-    )
+    lines = (f"{since} – {until}", f"{status_words.AFFECTS} {component_names}", maintenance.text)
+    return f"{prefix}: {maintenance.title}", "\n".join(filter(None, lines))
 
 
 def render_ical(calendar_name: str, entries: Sequence[Maintenance], page_url: str) -> str:

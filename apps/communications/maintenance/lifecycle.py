@@ -40,10 +40,11 @@ def announce(
     returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
     """
     lock_rules_shared(organisation.pk)
+    # Lock the organisation so that concurrent identical announcements are deduplicated.
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     cleaned, components = _validate_announcement(organisation, announcement, by=by)
     if cleaned.ends_at <= timezone.now():
-        raise InvalidInputError("This time is over already. Nothing was announced.", field="ends_at")
+        raise InvalidInputError("The end time is in the past. Nothing was published.", field="ends_at")
     if existing := _get_uncancelled(organisation).filter(**get_model_fields(cleaned)).first():
         return existing
     if policy_decision := approval.get_required_approval(components):
@@ -107,12 +108,12 @@ def _validate_announcement(
     queryset = Component.objects.filter(organisation=organisation, pk__in=announcement.parts)
     components = list(queryset.select_related("environment__service"))
     if not components or len(components) != len(set(announcement.parts)):
-        raise InvalidInputError("Say which parts of the status page are affected.", field="parts")
+        raise InvalidInputError("Select the affected status page components.", field="parts")
     _require_permission(by, components)
     if abs(announcement.starts_at - timezone.now()) > MAX_START_OFFSET:
-        raise InvalidInputError("That is more than a year away.", field="starts_at")
+        raise InvalidInputError("The start time must be within one year of today.", field="starts_at")
     if not announcement.starts_at < announcement.ends_at <= announcement.starts_at + MAX_DURATION:
-        raise InvalidInputError("Maintenance ends after it begins, at most two weeks later.", field="ends_at")
+        raise InvalidInputError("The end time must be after the start time and within 14 days of it.", field="ends_at")
     return Announcement(
         title=" ".join(clean_text(announcement.title, "title", limit=200).split()),
         text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
@@ -123,6 +124,7 @@ def _validate_announcement(
 
 
 def _require_permission(by: Principal, components: Collection[Component]) -> None:
+    """Require permission to communicate for every component, or organisation-wide if there are none."""
     for component in components:
         may(by, COMMUNICATE, component.environment).raise_if_denied()
     if not components:
@@ -132,9 +134,9 @@ def _require_permission(by: Principal, components: Collection[Component]) -> Non
 def _require_not_ended(maintenance: Maintenance) -> None:
     state = maintenance.stage(timezone.now())
     if state in ("cancelled", "over"):
-        state_text = "was cancelled" if state == "cancelled" else "is over"
+        state_text = "was cancelled" if state == "cancelled" else "has ended"
         raise ApplicationError(
-            f"“{maintenance.title}” {state_text}. Nothing was changed. Announce it anew.", code=state
+            f"“{maintenance.title}” {state_text}. Nothing was changed. Schedule new maintenance instead.", code=state
         )
 
 

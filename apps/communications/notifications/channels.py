@@ -15,13 +15,13 @@ from apps.playbooks.library import list_published
 from apps.providers.models import Connection
 
 PURPOSE_BY_ROLE = {  # what the portal itself sends, by connection role
-    "chat": "approval requests, reminders and escalations about {place}",
-    "mail": "emails to people who must approve or do something about {place}",
+    "chat": "approval requests, reminders and escalations for {place}",
+    "mail": "approval and task emails for {place}",
 }
 PURPOSE_BY_AUDIENCE = {
-    "internal": "everything that is told",
-    "stakeholder": "what stakeholders are told",
-    "public": "public words",
+    "internal": "all updates",
+    "stakeholder": "stakeholder updates",
+    "public": "public updates",
 }
 
 
@@ -72,6 +72,7 @@ def _iter_channel_uses(person: Principal) -> Iterator[tuple[str, str, str]]:
             )
             if role == "chat":
                 chats[connection_id] = connection
+    # Playbooks name a role, not a connection, so their channels can be attributed only if there is a single chat.
     chat = next(iter(chats.values()), None) if len(chats) == 1 else None
     if chat:
         default_name = format_channel_name(chat.settings.get("channel")) or chat.name
@@ -81,17 +82,17 @@ def _iter_channel_uses(person: Principal) -> Iterator[tuple[str, str, str]]:
     for route in filter_visible_to(Route.objects.filter(retired_at=None), person).select_related("connection"):
         default_name = format_channel_name(route.connection.settings.get("channel")) or route.connection.name
         name = ", ".join(route.recipients[:3]) + (" …" if len(route.recipients) > 3 else "")
-        yield name or default_name, route.connection.name, f"{PURPOSE_BY_AUDIENCE[route.audience]}, for {route.name}"
+        yield name or default_name, route.connection.name, f"{PURPOSE_BY_AUDIENCE[route.audience]} for {route.name}"
 
 
 def _iter_playbook_channels(definition: Definition) -> Iterator[tuple[str, str]]:
     """Yield (channel name, purpose) for a playbook's messages. An empty name means the default channel."""
     for step in definition.steps:
         if isinstance(step, ActionStep) and step.role == "chat":
-            yield format_channel_name(step.parameters.get("channel")), f"“{step.name}”, of {definition.name}"
+            yield format_channel_name(step.parameters.get("channel")), f"“{step.name}” ({definition.name})"
     for message in definition.messages:
         if message.channel:
-            yield format_channel_name(message.channel), f"“{message.name}”, of {definition.name}"
+            yield format_channel_name(message.channel), f"“{message.name}” ({definition.name})"
 
 
 def format_channel_name(raw_name: Any) -> str:

@@ -17,7 +17,8 @@ from apps.timeline.models import Event
 @transaction.atomic
 def apply_update_correction(event: Event) -> int:
     """Replace the text in a corrected update's chat notices and unsent notices. Return how many changed."""
-    old_text, new_text = event.revises.details["text"] if event.revises else "", event.details["text"]
+    old_text = event.revises.details["text"] if event.revises else ""
+    new_text = event.details["text"]
     queryset = Notice.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )
@@ -32,6 +33,7 @@ def apply_update_correction(event: Event) -> int:
         notice.text = notice.text.replace(old_text, new_text)
         notice.save(update_fields=["text"])
         if notice.state != "waiting":
+            # Clearing the fingerprint makes the live message refresh edit the posted message.
             LivingNotice.objects.update_or_create(
                 organisation_id=notice.organisation_id,
                 notice=notice,

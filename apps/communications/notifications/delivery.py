@@ -173,15 +173,11 @@ def _save_outcome(notice: Notice, outcome: Outcome) -> bool:
     locked_notice.unsent = was_not_sent and (notice.attempts == 1 or notice.unsent)
     locked_notice.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
     if outcome.kind is OutcomeKind.SUCCEEDED:
-        locked_notice.state, locked_notice.delivered_at, locked_notice.next_attempt_at = (
-            "delivered",
-            database_now(),
-            None,
-        )
-        locked_notice.external_reference, locked_notice.external_url = (
-            _get_external_reference(outcome),
-            _get_permalink(outcome),
-        )
+        locked_notice.state = "delivered"
+        locked_notice.delivered_at = database_now()
+        locked_notice.next_attempt_at = None
+        locked_notice.external_reference = _get_external_reference(outcome)
+        locked_notice.external_url = _get_permalink(outcome)
         _record_final_outcome(locked_notice, outcome, events.NOTICE_DELIVERED)
     elif _should_give_up(locked_notice, outcome):
         locked_notice.state, locked_notice.next_attempt_at = "given_up", None
@@ -231,6 +227,7 @@ def _get_permalink(outcome: Outcome) -> str:
 
 
 def _should_give_up(notice: Notice, outcome: Outcome) -> bool:
+    """Return True if the error is permanent or the notification has used all its attempts."""
     is_permanent = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
     max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notice.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
     return is_permanent or notice.attempts >= max_attempts
@@ -242,6 +239,7 @@ def _get_retry_delay(notice: Notice, outcome: Outcome) -> float:
 
 
 def _record_delivery_event(notice: Notice, event_kind: EventKind, reason: str) -> None:
+    """Write a delivery event to the audit log, except for private and routine personal messages."""
     if notice.connection is None:
         if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
             return  # personal deliveries are shown with their request
@@ -260,6 +258,6 @@ def _record_delivery_event(notice: Notice, event_kind: EventKind, reason: str) -
 
 
 def _describe_recipient(notice: Notice) -> str:
-    """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano, by Resend,"."""
+    """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano via Resend"."""
     transport, recipient = get_transport_label(notice), get_recipient_label(notice)
-    return f"{recipient}, by {transport}," if notice.person else " ".join(filter(None, (transport, recipient)))
+    return f"{recipient} via {transport}" if notice.person else " ".join(filter(None, (transport, recipient)))

@@ -121,20 +121,21 @@ def send_update_reminders() -> int:
 
 
 def _send_update_reminder(incident: Incident, now: Any) -> int:
+    """Queue a “due soon” or “overdue” reminder in the incident's chat. Return the number queued."""
     due_at, chat = incident.next_update_at, find_connection("chat", incident, incident.organisation_id)
     if chat is None or due_at is None:
         return 0
     due_text = format_local_time(incident.organisation, due_at)
     on_call_name = next((duty.person.name for duty in schedule.list_on_call(incident.organisation_id)), "")
     no_lead_text = (
-        f"There is no incident lead; {on_call_name} is on call." if on_call_name else "There is no incident lead."
+        f"No commander is assigned. {on_call_name} is on call." if on_call_name else "No commander is assigned."
     )
-    lead_text = f"{incident.commander.name} leads." if incident.commander else no_lead_text
+    lead_text = f"Commander: {incident.commander.name}." if incident.commander else no_lead_text
     link = f"{settings.BASE_URL}{incident.get_absolute_url()}#update"
     if due_at > now:
-        text, stage = f"Status update for {incident.reference} due at {due_text}. {lead_text}", "soon"
+        text, stage = f"Status update for {incident.reference} is due at {due_text}. {lead_text}", "soon"
     elif now - due_at > OVERDUE_GRACE_PERIOD:
-        text = f"The status update for {incident.reference} was due at {due_text}. Post it now. {lead_text}"
+        text = f"Status update for {incident.reference} is overdue (due at {due_text}). Post an update now. {lead_text}"
         stage = "late"
     else:
         return 0

@@ -127,17 +127,17 @@ def notify_approvers(approval_request: Question) -> int:
         return 0
     deadline = format_local_time(approval_request.organisation, approval_request.current_deadline)
     if needs_no_approvers(approval_request):
-        lines = [f"Ready to start, until {deadline}: {approval_request.title}"]
+        lines = [f"Ready to start (expires {deadline}): {approval_request.title}"]
     else:
         approvers_text = format_approvers(approval_request.rule, get_role_names(approval_request.organisation_id))
-        lines = [f"Approve or reject by {deadline}: {approval_request.title}", f"Approvers: {approvers_text}"]
+        lines = [f"Approval needed by {deadline}: {approval_request.title}", f"Approvers: {approvers_text}"]
     if approval_request.losses:
-        more_losses = f", and {len(approval_request.losses) - 1} more" if len(approval_request.losses) > 1 else ""
-        lines.insert(1, f"Lost for good: {approval_request.losses[0].rstrip('.')}{more_losses}")
+        more_losses = f" (and {len(approval_request.losses) - 1} more)" if len(approval_request.losses) > 1 else ""
+        lines.insert(1, f"Data loss: {approval_request.losses[0].rstrip('.')}{more_losses}")
     if on_call_text := schedule.format_on_call_names(
         approval_request.organisation_id, {role for slot in approval_request.seats.all() for role in slot.roles}
     ):
-        lines.append(f"On call now: {on_call_text}.")
+        lines.append(f"On call: {on_call_text}.")
     if approval_request.incident:
         lines.insert(1, f"{approval_request.incident.severity}: {approval_request.incident.title}")
     text, reason = "\n".join([*lines, get_request_url(approval_request)]), f"asked:{approval_request.pk}"
@@ -156,15 +156,17 @@ def notify_approvers(approval_request: Question) -> int:
 
 
 def _get_ring_recipient_ids(approval_request: Question, people: Sequence[Person]) -> set[Any]:
-    """Return whose quiet hours a first request overrides: on-call approvers, else all eligible approvers."""
+    """Return the IDs of the users whose quiet hours the first notification overrides.
+
+    These are the on-call approvers or, if there are none, all eligible approvers.
+    """
     roles = {role for slot in approval_request.seats.all() for role in slot.roles}
     on_call_groups = schedule.get_role_contacts(
         approval_request.organisation_id, roles, excluded_person_id=approval_request.requester_id
     ).values()
     eligible_ids = {person.pk for person in people}
-    return {
-        person.pk for group in on_call_groups for person in group.people if person.pk in eligible_ids
-    } or eligible_ids
+    on_call_ids = {person.pk for group in on_call_groups for person in group.people}
+    return (on_call_ids & eligible_ids) or eligible_ids
 
 
 @transaction.atomic
@@ -176,8 +178,8 @@ def remind_approvers(approval_request: Question, event: Event) -> int:
         return 0
     deadline = format_local_time(approval_request.organisation, approval_request.current_deadline)
     lines = [
-        f"Reminder, vote by {deadline}: {approval_request.title}",
-        f"{event.details['missing']}: approve or reject by {deadline}. Reminder from {event.actor_name}.",
+        f"Reminder: approval needed by {deadline}: {approval_request.title}",
+        f"Waiting for {event.details['missing']} to approve or reject by {deadline}. Sent by {event.actor_name}.",
     ]
     slot_roles = [slot.roles for slot in approval_request.seats.filter(position__in=event.details["seats"])]
     pending_approvers = list(get_pending_approvers(approval_request, slot_roles))
@@ -218,16 +220,16 @@ def describe_reminder_channels(approval_request: Question, position: int | None)
     urgent = is_urgent(approval_request.incident)
     channels_by_name = {
         person.name: channels.list_labels(person)
-        + [channel.value for channel in channels.list_phone_channels(person) if urgent]
+        + [str(channel.label) for channel in channels.list_phone_channels(person) if urgent]
         for person in channels.people
     }
     personal_labels = [
-        f"{name} by {join_names(channel_names, 'and')}"
+        f"{name} via {join_names(channel_names, 'and')}"
         for name, channel_names in channels_by_name.items()
         if channel_names
     ]
     if len(personal_labels) > MAX_NAMES_LISTED:
-        personal_labels = [f"{len(personal_labels)} people by mail or notification"]
+        personal_labels = [f"{len(personal_labels)} users via email or push notification"]
     return [" ".join(filter(None, label_parts)) for label_parts in chat_labels] + personal_labels
 
 

@@ -20,8 +20,13 @@ def erase_contact_data(person: Person) -> None:
         if remaining != route.recipients:
             route.recipients = remaining
             route.save(update_fields=["recipients"])
-    delivery.cancel_pending_notices(person, "They were erased.")
+    delivery.cancel_pending_notices(person, "The user's personal data was erased.")
     Notice.objects.filter(person=person).update(recipients=[], external_url="")
     Device.objects.filter(person=person).update(
-        name="", endpoint="", public_key="", secret="", ended_at=database_now(), ended_because="They were erased."
+        name="",
+        endpoint="",
+        public_key="",
+        secret="",
+        ended_at=database_now(),
+        ended_because="The user's personal data was erased.",
     )

@@ -11,8 +11,8 @@ from apps.rollbacks.models import Stage
 from apps.rollbacks.states import StageState
 
 WARNING_BY_STATE = {
-    StageState.FAILED: "fails its follow-up checks",
-    StageState.UNKNOWN: "may have problems: its follow-up checks could not tell",
+    StageState.FAILED: "failed its follow-up checks",
+    StageState.UNKNOWN: "had inconclusive follow-up checks",
 }
 
 

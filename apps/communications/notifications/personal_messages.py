@@ -45,8 +45,8 @@ class RecipientChannels:
         self.chats = [(chat, get_linked_accounts(chat, chat_person_ids)) for chat in chats]
 
     def list_labels(self, person: Person) -> list[str]:
-        """Return the names of a person's channels, such as "mail", "Chrome on Android" or "Slack"."""
-        labels = ["mail"] if self.can_email(person) else []
+        """Return the names of a user's notification channels, such as "email", "Chrome on Android" or "Slack"."""
+        labels = ["email"] if self.can_email(person) else []
         labels += [device.name for device in self.list_devices(person)]
         return labels + [chat.name for chat, accounts in self.chats if person.pk in accounts]
 

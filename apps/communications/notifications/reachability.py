@@ -16,7 +16,7 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.notifications.scoped_channels import list_connections
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 
-NO_CHANNEL_MESSAGE = "No chat, mail server or phone is set up for this."
+NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."
 MAX_NAMES_LISTED = 3
 MAX_RECENT_NOTICES = 20
 
@@ -31,6 +31,7 @@ def get_pending_approvers(
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     if not roles_by_slot:
         return {}
+    # A slot without roles accepts any approver, so no role filter applies.
     roles = (
         []
         if any(not allowed_roles for allowed_roles in roles_by_slot)
@@ -61,8 +62,8 @@ def find_unreachable_approvers(
         return None
     if deliveries and not reached_ids:
         return UnreachableApprovers(
-            "Nobody was told.",
-            f"No message has arrived: {deliveries[0][2]} {_format_call_advice(list(approvers))}",
+            "No approvers were notified.",
+            f"Delivery failed: {deliveries[0][2]} {_format_call_advice(list(approvers))}",
             all_unreachable=True,
         )
     channels = None if deliveries else RecipientChannels(approvers, subject, approval_request.organisation_id)
@@ -73,7 +74,9 @@ def find_unreachable_approvers(
     }
     if channels and not reachable:
         return UnreachableApprovers(
-            "Nobody can be told.", f"{NO_CHANNEL_MESSAGE} {_format_call_advice(list(approvers))}", all_unreachable=True
+            "Approvers cannot be notified.",
+            f"{NO_CHANNEL_MESSAGE} {_format_call_advice(list(approvers))}",
+            all_unreachable=True,
         )
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     uncovered_slots = [
@@ -89,7 +92,7 @@ def find_unreachable_approvers(
         return None
     names = join_names([person.name for person in unreachable[:MAX_NAMES_LISTED]], "and")
     return UnreachableApprovers(
-        f"No message has reached {names}." if deliveries else f"{names} cannot be told.",
+        f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified.",
         _format_call_advice(unreachable),
     )
 
@@ -104,6 +107,7 @@ def _list_matching_ids(people: Mapping[Person, frozenset[str]], roles: Sequence[
 
 
 def _has_any_role(held_roles: frozenset[str], roles: Sequence[str]) -> bool:
+    """Return True if any held role is in `roles`. An empty `roles` accepts everyone."""
     return not roles or bool(held_roles & set(roles))
 
 

@@ -62,7 +62,7 @@ def send_manually(update: Update, route: Route, *, by: Person) -> int:
     """
     may_post_update(by, update.incident).raise_if_denied()
     if route not in list_eligible_routes(update.incident, update.audience):
-        raise InvalidInputError(f"These words were not written for {route.name}. Nothing was sent.", field="route")
+        raise InvalidInputError(f"{route.name} is not in this update's audience. Nothing was sent.", field="route")
     return _queue_for_route(route, update)
 
 
@@ -115,6 +115,7 @@ def send_to_newly_due_routes(incident: Incident) -> int:
 
 
 def _queue_for_route(route: Route, update: Update) -> int:
+    """Queue an update for one notification rule. Only internal audiences get a link to the portal."""
     incident = update.incident
     link = f"{settings.BASE_URL}{incident.status_url}" if route.audience == Visibility.INTERNAL else ""
     text = "\n".join(
@@ -202,15 +203,19 @@ def create_route(
     """
     may(by, ADMINISTER).raise_if_denied()
     if audience not in Visibility.values:
-        raise InvalidInputError("The audience is internal, stakeholder or public.", field="audience")
+        raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
     if moment not in RouteTiming.values:
-        raise InvalidInputError(f"The moment is one of {', '.join(RouteTiming.values)}.", field="moment")
+        raise InvalidInputError(f"Timing must be one of: {', '.join(RouteTiming.values)}.", field="moment")
     provider = registry.get_provider(connection.provider)
     if get_call_builder(provider) is None:
         raise InvalidInputError(f"{provider.name} cannot receive notifications.", field="connection")
     emails = _clean_emails(recipients)
     if is_email_provider(provider.slug) != bool(emails):
-        message = "Say to which addresses the mails go." if not emails else f"{provider.name} sends no mails."
+        message = (
+            "Enter at least one recipient email address."
+            if not emails
+            else f"{provider.name} does not send email. Remove the recipients."
+        )
         raise InvalidInputError(message, field="recipients")
     try:
         with transaction.atomic():
@@ -226,7 +231,9 @@ def create_route(
                 client=client,
             )
     except IntegrityError:
-        raise ApplicationError(f"There is a route called “{name.strip()}” already. Nothing was made.") from None
+        raise ApplicationError(
+            f"A notification rule named “{name.strip()}” already exists. Nothing was changed."
+        ) from None
     audience_label = AUDIENCE_LABELS[Visibility(audience)]
     record_event(events.ROUTE_CREATED, route, by=by, name=route.name, whom=audience_label, connection=connection.name)
     return route
@@ -245,12 +252,16 @@ def retire_route(route: Route, *, by: Principal) -> Route:
 
 
 def _clean_emails(raw_emails: Sequence[str]) -> list[str]:
+    """Return the email addresses, trimmed and deduplicated. Raises InvalidInputError."""
     emails = list(dict.fromkeys(raw_email.strip() for raw_email in raw_emails if raw_email.strip()))
     if len(emails) > MAX_RECIPIENTS:
-        raise InvalidInputError(f"One route takes {MAX_RECIPIENTS} addresses. Make another one.", field="recipients")
+        raise InvalidInputError(
+            f"A notification rule can have at most {MAX_RECIPIENTS} recipients. Add another rule for the rest.",
+            field="recipients",
+        )
     for email in emails:
         try:
             validate_email(email)
         except ValidationError:
-            raise InvalidInputError(f"“{email[:80]}” is not a mail address.", field="recipients") from None
+            raise InvalidInputError(f"“{email[:80]}” is not a valid email address.", field="recipients") from None
     return emails

@@ -17,7 +17,7 @@ from apps.rollbacks.states import RollbackState
 from apps.timeline.models import Event, Visibility
 
 STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
-VISITOR_IMPACT = {"maintenance": "Visitors get the maintenance page until the run goes on."}
+VISITOR_IMPACT = {"maintenance": "Visitors will see the maintenance page until the run continues."}
 
 
 def format_stopped_message(run: Rollback, stop_event: Event) -> str:
@@ -25,20 +25,21 @@ def format_stopped_message(run: Rollback, stop_event: Event) -> str:
     steps = list(run.steps.prefetch_related("attempts"))
     step = next(candidate for candidate in steps if candidate.position == stop_event.details["position"])
     is_manual = step.kind == "human"
-    step_line = f"Step {step.position} of {len(steps)}{', by hand' if is_manual else ''}: {step.name}"
+    step_line = f"Step {step.position} of {len(steps)}{' (manual)' if is_manual else ''}: {step.name}"
     lines = [f"Action needed: {run.question.title}", *_describe_visitor_impact(run, steps), step_line]
     if not is_manual:
         lines.append(str(stop_event.details["reason"]))
-    return "\n".join([*lines, f"Decide: {_build_run_url('rollbacks:decision', run, step.position)}"])
+    return "\n".join([*lines, f"Choose an action: {_build_run_url('rollbacks:decision', run, step.position)}"])
 
 
 def _describe_visitor_impact(run: Rollback, steps: Sequence[Step]) -> list[str]:
+    """Return one line per toggle that the run has left on (such as maintenance mode), or else the live version."""
     active_switches = list_active_toggles(run, load_plan(run), steps)
     if active_switches:
         return [f"“{switch.name}” is on. {VISITOR_IMPACT.get(switch.name, '')}".strip() for switch in active_switches]
     live = run.incident.environment.live
-    version = live.version if live else "not known"
-    return [f"This run has put up no maintenance page. Live, as far as the portal knows: {version}."]
+    version = live.version if live else "unknown"
+    return [f"This run has not enabled a maintenance page. Last known live version: {version}."]
 
 
 def format_started_message(run: Rollback) -> str:
@@ -50,7 +51,7 @@ def format_started_message(run: Rollback) -> str:
             for template in list_templates(run.incident)
             if template.name.casefold() == STARTED_TEMPLATE_NAME
             and template.audience == Visibility.INTERNAL
-            and "[[" not in template.text
+            and "[[" not in template.text  # skip templates with unfilled placeholders
         ),
         "",
     )
@@ -62,22 +63,20 @@ def format_ended_message(run: Rollback) -> str:
     if run.state == RollbackState.FAILED:
         lines = [f"Failed: {run.question.title}", f"{run.incident.severity} {run.incident.title}", run.reason]
         live = run.environment.live
-        lines += [f"Live now: {live}." if live else "", _describe_health(run), "Choose what to do next:"]
+        lines += [f"Live release: {live}." if live else "", _describe_health(run), "Next steps:"]
     else:
-        lines = [f"Finished: {run.question.title}", "All required steps and checks passed.", _describe_health(run)]
+        lines = [f"Completed: {run.question.title}", "All required steps and checks passed.", _describe_health(run)]
         if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
-            lines.append(
-                f"New releases are blocked: production stays on {run.target.version} until somebody rolls forward."
-            )
+            lines.append(f"Releases are blocked: production stays on {run.target.version} until someone rolls forward.")
     return "\n".join([*filter(None, lines), settings.BASE_URL + run.incident.get_absolute_url()])
 
 
 def _describe_health(run: Rollback) -> str:
     """Describe the latest measurement against its threshold, or state that there is none."""
     return (
-        f"Measured: {measurement_text}."
+        f"Service health: {measurement_text}."
         if (measurement_text := get_health(run.environment).text)
-        else "How the service does is not measured."
+        else "No service health data is available."
     )
 
 

@@ -36,27 +36,24 @@ def announce_runs() -> int:
     has_started = Exists(Step.objects.filter(rollback=OuterRef("pk"), started_at__isnull=False))
     ended_runs = runs.filter(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED], finished_at__gt=Now() - MAX_AGE)
     started_runs = runs.filter(has_started, approved_at__gt=Now() - MAX_AGE)
-    return _announce_unhandled(started_runs, "started", format_started_message) + _announce_unhandled(
-        ended_runs, "ended", format_ended_message
-    )
+    started_count = _announce_unhandled(started_runs, "started", format_started_message)
+    return started_count + _announce_unhandled(ended_runs, "ended", format_ended_message)
 
 
 def _announce_unhandled(recent_runs: QuerySet[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
     """Load only the runs that this process has not handled yet, since each row holds all its observations."""
     run_ids = set(recent_runs.values_list("pk", flat=True))
     unhandled_ids = run_ids - HANDLED_RUN_IDS.get(phase, set())
-    queued_count = (
-        _announce(
-            list(Rollback.objects.filter(pk__in=unhandled_ids).select_related(*RELATED_FIELDS)), phase, format_text
-        )
-        if unhandled_ids
-        else 0
-    )
+    queued_count = 0
+    if unhandled_ids:
+        runs = list(Rollback.objects.filter(pk__in=unhandled_ids).select_related(*RELATED_FIELDS))
+        queued_count = _announce(runs, phase, format_text)
     HANDLED_RUN_IDS[phase] = run_ids
     return queued_count
 
 
 def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
+    """Post the phase's message in each chat that has not received it, and notify users of a failure directly."""
     reasons = {run: f"{phase}:{run.pk}" for run in runs}
     incident_by_environment = {run.incident.environment_id: run.incident for run in runs}
     chats = {
@@ -77,10 +74,8 @@ def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback]
         notice_fields: dict[str, Any] = {"reason": reason, "incident": run.incident}
         queued_count += sum(post_and_mention(chat, people, text, **notice_fields) for chat in unnotified_chats)
         if people:
-            channels, incident_url = (
-                RecipientChannels(people, run.incident, run.organisation_id),
-                run.incident.get_absolute_url(),
-            )
+            channels = RecipientChannels(people, run.incident, run.organisation_id)
+            incident_url = run.incident.get_absolute_url()
             queued_count += notify_individually(
                 channels, text, subject=text.splitlines()[0], leads_to=incident_url, **notice_fields
             )

@@ -11,8 +11,8 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.outbox.outbox import enqueue
 from apps.timeline.ids import new_id
 
-SUBJECT = "A trial: this is how you are told"
-TEXT = "You have asked for it yourself in the Rollback Portal. Nothing is wrong."
+SUBJECT = "Test notification"
+TEXT = "You requested this test in Rollback Portal. No action is needed."
 
 
 @transaction.atomic

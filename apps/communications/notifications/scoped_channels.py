@@ -21,10 +21,8 @@ def list_connections(role: str, subject: Any, organisation_id: Any) -> list[Conn
     If there are none and the organisation has exactly one, fall back to it. Incidents have no fallback: they use only
     their environment's connections.
     """
-    environment_links, scope = (
-        EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role),
-        get_scope(subject),
-    )
+    environment_links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role)
+    scope = get_scope(subject)
     scoped_links = environment_links.filter(environment__service=scope.service) if scope.service else environment_links
     if scope.environment:
         scoped_links = environment_links.filter(environment=scope.environment)

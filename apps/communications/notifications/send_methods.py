@@ -39,11 +39,9 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 
-REQUEST_CLOSED_MESSAGE = "The request was closed before this could be sent."
+REQUEST_CLOSED_MESSAGE = "Not sent: the approval request was already closed."
 MAX_PHONE_ATTEMPTS = 2
-NO_EXTERNAL_INCIDENT_MESSAGE = (
-    "Which incident in {name} goes with this one is not known. Name it on the page of these messages."
-)
+NO_EXTERNAL_INCIDENT_MESSAGE = "No {name} incident is linked. Link one in the incident's notification log."
 
 
 @dataclass(frozen=True)
@@ -64,12 +62,12 @@ def get_send_method(notice: Notice) -> SendMethod:
     try:
         provider = registry.get_provider(notice.connection.provider)
     except registry.UnknownProviderError:
-        return _build_rejecting_method(f"{notice.connection.name} cannot be told anything.")
+        return _build_rejecting_method(f"{notice.connection.name} does not support notifications.")
     if notice.way in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notice)
     build_call = get_call_builder(provider) or get_issue_call_builder(provider)
     if build_call is None:
-        return _build_rejecting_method(f"{notice.connection.name} cannot be told anything.")
+        return _build_rejecting_method(f"{notice.connection.name} does not support notifications.")
     is_paging = provider.roles == (PAGING_ROLE,)
     content = _build_content(notice, _get_external_incident_reference if is_paging else _get_first_message_reference)
     if is_paging and content.phase and not content.thread:
@@ -78,7 +76,7 @@ def get_send_method(notice: Notice) -> SendMethod:
                 OutcomeKind.NOT_SENT, NO_EXTERNAL_INCIDENT_MESSAGE.format(name=notice.required_connection.name)
             )
         )
-    call, access = build_call(content), credentials.load_config(notice.connection)
+    call, config = build_call(content), credentials.load_config(notice.connection)
     if problems := provider.problems(call):
         return _build_rejecting_method(problems[0])
     # Duplicate emails share a Message-ID, and a duplicate is better than a delay.
@@ -86,8 +84,8 @@ def get_send_method(notice: Notice) -> SendMethod:
         is_email_provider(provider.slug) or provider.action(call.action).idempotency_class is IdempotencyClass.KEYED
     )
     return SendMethod(
-        lambda attempt: provider.apply(access, call, attempt),
-        None if is_idempotent else lambda attempt: provider.observe(access, call, attempt),
+        lambda attempt: provider.apply(config, call, attempt),
+        None if is_idempotent else lambda attempt: provider.observe(config, call, attempt),
     )
 
 
@@ -100,15 +98,13 @@ def _get_phone_method(provider: Provider, notice: Notice) -> SendMethod:
         return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
     if notice.attempts > MAX_PHONE_ATTEMPTS and not notice.unsent:
         return _build_rejecting_method(
-            f"{notice.required_connection.name} did not say whether it got through, twice. Nobody is called again."
+            f"{notice.required_connection.name} did not confirm delivery after two attempts and will not be retried."
         )
-    access, callback_url = (
-        credentials.load_config(notice.required_connection),
-        webhooks.get_webhook_url(notice.required_connection),
-    )
+    config = credentials.load_config(notice.required_connection)
+    callback_url = webhooks.get_webhook_url(notice.required_connection)
     content = MessageContent(notice.text, notice.subject, recipients=tuple(notice.recipients))
     call = build_phone_call(notice.way, content, callback_url if callback_url.startswith("https://") else "")
-    return SendMethod(lambda attempt: provider.apply(access, call, attempt))
+    return SendMethod(lambda attempt: provider.apply(config, call, attempt))
 
 
 def _get_builtin_method(notice: Notice) -> SendMethod:
@@ -122,7 +118,7 @@ def _get_builtin_method(notice: Notice) -> SendMethod:
     if device is None:
         return SendMethod(lambda attempt: send_email(notice, attempt))
     if device.ended_at:
-        return _build_rejecting_method(f"{device.name} takes no notifications any more.")
+        return _build_rejecting_method(f"Push notifications are disabled on {device.name}.")
     return SendMethod(lambda attempt: send_push(notice, device, attempt))
 
 
@@ -173,32 +169,33 @@ def _get_first_message_reference(notice: Notice, incident: Incident) -> str:
 
 
 def _get_external_incident_reference(notice: Notice, incident: Incident) -> str:
-    """Return the name of the incident there that goes with ours."""
+    """Return the reference of the linked incident in the paging system, or an empty string."""
     reference = pagerduty_incidents.get_reference(incident, notice.required_connection)
     return reference or pagerduty_incidents.fetch_triggered_incident(incident, notice.required_connection)
 
 
-def _get_chat_method(chat_provider: SupportsChat, access: ConnectionConfig, notice: Notice) -> SendMethod:
+def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notice: Notice) -> SendMethod:
     """Return the method for a chat: an ephemeral message to one user, or a post in the incident's thread."""
     if notice.recipients:
         ephemeral = replace(build_reply(notice.text), channel=notice.channel)
         return SendMethod(
-            lambda attempt: chat_provider.post_ephemeral(access, notice.recipients[0], ephemeral, attempt)
+            lambda attempt: chat_provider.post_ephemeral(config, notice.recipients[0], ephemeral, attempt)
         )
     message = _build_chat_message(notice)
 
     def send(attempt: AttemptContext) -> Outcome:
-        outcome = chat_provider.post_message(access, message, attempt)
+        outcome = chat_provider.post_message(config, message, attempt)
         if outcome.kind is OutcomeKind.REJECTED and message.thread:  # the thread root was deleted
-            outcome = chat_provider.post_message(access, replace(message, thread=""), attempt)
+            outcome = chat_provider.post_message(config, replace(message, thread=""), attempt)
         if outcome.kind is OutcomeKind.SUCCEEDED:
             live_messages.record_posted_content(notice, message)
         return outcome
 
-    return SendMethod(send, lambda attempt: chat_provider.find_message(access, message, attempt))
+    return SendMethod(send, lambda attempt: chat_provider.find_message(config, message, attempt))
 
 
 def _build_chat_message(notice: Notice) -> Message:
+    """Build the chat message. Messages about an incident are posted as replies in its thread."""
     live_kind = LivingNotice.objects.filter(notice=notice).values_list("shows", flat=True).first()
     plain_message = Message(notice.text, mentions=tuple(notice.mentions))
     message = live_messages.build_card(notice, live_kind)[0] if live_kind else plain_message

@@ -38,7 +38,7 @@ from apps.timeline.models import Event, Visibility
 FIRST_REMINDER_DELAY, REMINDER_INTERVAL = timedelta(minutes=5), timedelta(minutes=15)
 RELATED_FIELDS = ("question", "incident__commander", "incident__environment__live", "organisation", "plan")
 NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
-NO_CHANNEL_MESSAGE = "No chat, mail or pager is connected here."
+NO_CHANNEL_MESSAGE = "No chat, email or paging connection is configured."
 
 
 def notify_operators(now: datetime | None = None) -> int:
@@ -53,6 +53,7 @@ def get_round_number(wait_time: timedelta) -> int:
 
 
 def _notify_if_due(run: Rollback, now: datetime) -> int:
+    """Send the current round of notifications unless it was already sent. Return 1 if an event was recorded."""
     stop_event = _get_latest_event(run, [events.NEEDS_OPERATOR.name])
     if stop_event is None:
         return 0
@@ -66,6 +67,7 @@ def _notify_if_due(run: Rollback, now: datetime) -> int:
     recipients = _list_recipients(run)
     text = format_stopped_message(run, stop_event)
     with transaction.atomic():
+        # Re-check under the lock: the run may have resumed, or another worker may have sent this round.
         if (
             lock(run).state != RollbackState.NEEDS_OPERATOR
             or _get_latest_event(run, NOTIFICATION_EVENT_KINDS) != last_event
@@ -121,19 +123,16 @@ def _queue_notices(
         post_and_mention(chat, recipients, text, **notice_fields)
         channel_names.append(chat.name)
     channels = RecipientChannels(recipients, run.incident, run.organisation_id)
-    body, _, link = text.rpartition("\nDecide: ")
+    body, _, link = text.rpartition("\nChoose an action: ")
     ring_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
     link_path = link.removeprefix(settings.BASE_URL)
     notify_people(channels, body, subject=subject, leads_to=link_path, rings=ring_ids, wakes=ring_ids, **notice_fields)
-    channel_names += (
-        [channels.email_connection.name if channels.email_connection else "mail"]
-        if any(channels.can_email(person) for person in recipients)
-        else []
-    )
-    channel_names += ["notification"] if any(channels.list_devices(person) for person in recipients) else []
-    channel_names += (
-        ["call"] if any(person.pk in ring_ids and channels.list_phone_channels(person) for person in recipients) else []
-    )
+    if any(channels.can_email(person) for person in recipients):
+        channel_names.append(channels.email_connection.name if channels.email_connection else "email")
+    if any(channels.list_devices(person) for person in recipients):
+        channel_names.append("push notification")
+    if any(person.pk in ring_ids and channels.list_phone_channels(person) for person in recipients):
+        channel_names.append("phone call")
     for route in list_eligible_routes(run.incident, Visibility.INTERNAL):
         is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
         if is_chat_or_email and route.moment == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
@@ -157,7 +156,10 @@ def _record_notification(
 ) -> None:
     if not channel_names or not recipients:
         _record_notification_failure(
-            run, round_key, recipients, NO_CHANNEL_MESSAGE if not channel_names else "Nobody here may decide about it."
+            run,
+            round_key,
+            recipients,
+            NO_CHANNEL_MESSAGE if not channel_names else "No user has permission to operate this run.",
         )
         return
     record_event(
@@ -206,6 +208,6 @@ def _report_if_undelivered(run: Rollback, last_event: Event) -> int:
         ):
             return 0
         _record_notification_failure(
-            run, last_event.details["key"], _list_recipients(run), f"No message has arrived: {failing[0].last_error}"
+            run, last_event.details["key"], _list_recipients(run), f"Delivery failed: {failing[0].last_error}"
         )
     return 1

@@ -83,9 +83,10 @@ def build_phone_call(channel: str, content: MessageContent, callback_url: str) -
     """Build the provider call for an SMS or a voice call. A voice call reads only the subject, without the URL."""
     number = content.recipients[0]
     if channel == PersonalChannel.CALL:
-        text = f"This is the Rollback Portal. {content.subject[:MAX_PAGE_SUMMARY_LENGTH]}. Please open the portal now."
+        text = f"This is Rollback Portal. {content.subject[:MAX_PAGE_SUMMARY_LENGTH]}. Please open the portal now."
     else:
-        text = f"{content.subject[:MAX_PAGE_SUMMARY_LENGTH]}\n{content.text.rsplit(maxsplit=1)[-1]}"
+        url = content.text.rsplit(maxsplit=1)[-1]  # the text ends with the link
+        text = f"{content.subject[:MAX_PAGE_SUMMARY_LENGTH]}\n{url}"
     params = {"to": [number], "text": text, **({"report_to": callback_url} if callback_url else {})}
     return ActionCall(str(channel), params, part=number)
 

@@ -17,7 +17,7 @@ from rollback_portal.sdk.network import egress_policy
 MAX_DEVICES = 10
 ALLOWED_PORTS = frozenset({443})  # for public push services
 INVALID_SUBSCRIPTION_MESSAGE = (
-    "This browser did not say where notifications go. Nothing was changed. Reload the page and try again."
+    "The browser returned an invalid push subscription. Nothing was changed. Reload the page and try again."
 )
 
 
@@ -38,10 +38,11 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
     Registering it again updates its keys. Raises InvalidInputError, or ApplicationError at the device limit.
     """
     _validate_push_subscription(endpoint, public_key, secret)
+    # Lock the user so that concurrent registrations cannot exceed the device limit.
     Person.objects.select_for_update(no_key=True).get(pk=person.pk)
     same_endpoint = Device.objects.filter(organisation_id=person.organisation_id, endpoint=endpoint, ended_at=None)
     same_endpoint.exclude(person=person).update(
-        ended_at=database_now(), ended_because="Somebody else uses this browser now."
+        ended_at=database_now(), ended_because="Another user registered this browser."
     )
     if existing := same_endpoint.first():
         existing.public_key, existing.secret = public_key, secret
@@ -49,7 +50,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
         return existing
     if len(list_active(person)) >= MAX_DEVICES:
         raise ApplicationError(
-            f"You have {MAX_DEVICES} devices already. Nothing was changed. Remove one that you no longer use."
+            f"You have reached the limit of {MAX_DEVICES} devices. Nothing was changed. Remove a device and try again."
         )
     device = Device.objects.create(
         organisation_id=person.organisation_id,
@@ -77,6 +78,8 @@ def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None
 
 
 def _validate_push_subscription(endpoint: str, public_key: str, secret: str) -> None:
+    # RFC 8291: a 65-byte uncompressed P-256 public key and a 16-byte auth secret.
+    """Raise InvalidInputError unless the keys are usable and the egress policy allows the endpoint."""
     try:
         keys_valid = len(web_push.b64url_decode(public_key)) == 65 and len(web_push.b64url_decode(secret)) == 16
         web_push.encrypt(b"", public_key, secret)
@@ -87,4 +90,4 @@ def _validate_push_subscription(endpoint: str, public_key: str, secret: str) -> 
     try:
         egress_policy.validate_url(endpoint, public_ports=ALLOWED_PORTS)
     except egress_policy.AddressNotAllowedError as error:
-        raise InvalidInputError(f"The push service of this browser cannot be used. {error}", field="endpoint") from None
+        raise InvalidInputError(f"This browser's push service is not allowed. {error}", field="endpoint") from None

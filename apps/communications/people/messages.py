@@ -95,5 +95,5 @@ def mark_shown(token: str) -> None:
     try:
         notice_id = UUID(RECEIPT_SIGNER.unsign(token))
     except (BadSignature, ValueError):
-        raise NotFoundError("There is no such message.") from None
+        raise NotFoundError("Notification not found.") from None
     Notice.objects.filter(pk=notice_id, shown_at=None).update(shown_at=database_now())

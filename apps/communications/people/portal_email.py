@@ -23,12 +23,12 @@ def send_email(notice: Notice, attempt: AttemptContext) -> Outcome:
     headers = {"Message-ID": f"<{notice.pk}@{host}>", "Auto-Submitted": "auto-generated"}
     message = EmailMessage(notice.subject, notice.text, None, [notice.person.email], headers=headers)
     if not attempt.permit():
-        return Outcome(OutcomeKind.NOT_SENT, "Somebody else sends it.")
+        return Outcome(OutcomeKind.NOT_SENT, "Another worker is sending this email.")
     try:
         message.send()
     except (SMTPException, AnymailError, ImproperlyConfigured, OSError) as error:
         return _classify_error(error, notice.person.email)
-    return Outcome(OutcomeKind.SUCCEEDED, "The mail server took it.")
+    return Outcome(OutcomeKind.SUCCEEDED, "Accepted by the mail server.")
 
 
 def _classify_error(error: Exception, email: str) -> Outcome:
@@ -40,12 +40,12 @@ def _classify_error(error: Exception, email: str) -> Outcome:
     elif isinstance(error, SMTPResponseException):
         code, error_text = error.smtp_code, _decode_reply(error.smtp_error)
     if isinstance(error, SMTPException) and 500 <= code < 600 and code not in SMTP_AUTH_ERROR_CODES:
-        return Outcome(OutcomeKind.REJECTED, f"The mail server refused the mail to {email}: {code} {error_text}"[:500])
+        return Outcome(
+            OutcomeKind.REJECTED, f"The mail server rejected the email to {email}: {code} {error_text}"[:500]
+        )
     if code == 422 or type(error).__name__ == "AnymailRecipientsRefused":
-        return Outcome(OutcomeKind.REJECTED, f"The mail service refused the mail to {email}: {error_text}"[:500])
-    return Outcome(
-        OutcomeKind.NOT_SENT, f"The mail server did not take the mail: {error_text or type(error).__name__}"[:500]
-    )
+        return Outcome(OutcomeKind.REJECTED, f"The email provider rejected the email to {email}: {error_text}"[:500])
+    return Outcome(OutcomeKind.NOT_SENT, f"Could not send the email: {error_text or type(error).__name__}"[:500])
 
 
 def _decode_reply(smtp_reply: bytes | str) -> str:

@@ -22,15 +22,16 @@ def update_preferences(
     """Set the person's enabled channels and quiet hours. Raises InvalidInputError."""
     if unknown := set(channels) - set(PersonalChannel.values):
         raise InvalidInputError(
-            f"There is no way called “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways"
+            f"Unknown notification channel “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways"
         )
     if (quiet_from is None) != (quiet_until is None):
         raise InvalidInputError(
-            "Give both ends of your quiet hours, or none. Nothing was changed.", field="quiet_until"
+            "Enter both a start and an end time for quiet hours, or leave both blank. Nothing was changed.",
+            field="quiet_until",
         )
     if quiet_from is not None and quiet_from == quiet_until:
         raise InvalidInputError(
-            "Quiet hours end at another time than they begin. Nothing was changed.", field="quiet_until"
+            "Quiet hours must start and end at different times. Nothing was changed.", field="quiet_until"
         )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
     person.ways_off = sorted(set(PersonalChannel.values) - set(channels))
@@ -46,6 +47,7 @@ def is_in_quiet_hours(person: Person, now: datetime | None = None) -> bool:
     local_time = timezone.localtime(now or timezone.now(), get_person_timezone(person)).time()
     if person.quiet_from < person.quiet_until:
         return bool(person.quiet_from <= local_time < person.quiet_until)
+    # The quiet hours span midnight.
     return bool(local_time >= person.quiet_from or local_time < person.quiet_until)
 
 

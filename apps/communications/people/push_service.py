@@ -18,7 +18,7 @@ from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 TTL_SECONDS = 3600  # retention for an offline device; any later is too late
 MAX_BODY_LENGTH = 600  # characters, up to four bytes each
-DEVICE_GONE_MESSAGE = "{device} takes no notifications any more. Switch them on again there."
+DEVICE_GONE_MESSAGE = "The push subscription for {device} is no longer valid. Re-enable notifications on that device."
 RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
 
@@ -54,18 +54,21 @@ def send_push(notice: Notice, device: Device, attempt: AttemptContext) -> Outcom
 
 
 def _handle_response(response: http_client.Response, device: Device) -> Outcome:
+    """Map the push service's response to an outcome. On 404 or 410, also deactivate the device."""
     if response.ok:
-        return Outcome(OutcomeKind.SUCCEEDED, f"{response.name} took it.", response.status)
+        return Outcome(OutcomeKind.SUCCEEDED, f"Accepted by {response.name}.", response.status)
     if response.status in (404, 410):
-        devices.deactivate(device, by=SYSTEM, reason="its browser has switched them off.")
+        devices.deactivate(device, by=SYSTEM, reason="the browser's push subscription is no longer valid.")
         return Outcome(OutcomeKind.REJECTED, DEVICE_GONE_MESSAGE.format(device=device.name), response.status)
     error_text = response.body.decode("utf-8", "replace")[:200].strip()
-    message = f"{response.name} answered {response.status}{f': {error_text}' if error_text else ''}."
+    message = f"{response.name} returned {response.status}{f': {error_text}' if error_text else ''}."
     if response.status in RETRYABLE_STATUSES or response.status >= 500:
         retry_after = response.headers.get("retry-after", "")
         retry_seconds = float(retry_after) if retry_after.isascii() and retry_after.isdigit() else None
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_seconds)
-    return Outcome(OutcomeKind.REJECTED, f"{message} Switch notifications off and on again there.", response.status)
+    return Outcome(
+        OutcomeKind.REJECTED, f"{message} Disable and re-enable notifications on the device.", response.status
+    )
 
 
 def _build_payload(notice: Notice, is_silent: bool) -> bytes:

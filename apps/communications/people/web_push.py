@@ -31,7 +31,7 @@ def encrypt(
 ) -> bytes:
     """Encrypt a payload for the browser's key and auth secret. `sender_key` and `salt` default to fresh values."""
     if len(plaintext) > MAX_PLAINTEXT_BYTES:
-        raise ValueError(f"A notification holds at most {MAX_PLAINTEXT_BYTES} bytes.")
+        raise ValueError(f"Push payload must not exceed {MAX_PLAINTEXT_BYTES} bytes.")
     sender_key, salt = sender_key or ec.generate_private_key(CURVE), salt or os.urandom(16)
     receiver_public, sender_public = b64url_decode(public_key), get_public_bytes(sender_key)
     shared_secret = sender_key.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(CURVE, receiver_public))

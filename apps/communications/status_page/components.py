@@ -1,8 +1,8 @@
 """Current status and history of status page components.
 
-A component is shown as working only if a recent measurement confirms it and it has no open incident. Published
-incidents take precedence, then maintenance, then the external probe. Without confirmation, the page shows "Not
-confirmed" and the time of the last healthy measurement.
+A component is shown as operational only if a recent measurement confirms it and it has no open incident. Published
+incidents take precedence, then maintenance, then the synthetic check. Without confirmation, the page shows "Unknown"
+and the time of the last healthy measurement.
 """
 
 from __future__ import annotations
@@ -55,10 +55,9 @@ def list_component_statuses(
         incidents = [incident for incident in public_incidents if incident.environment_id == component.environment_id]
         states = {_get_state_for_incident(incident) for incident in incidents if incident.resolved_at is None}
         states |= {"maintenance"} if component.pk in maintenance_ids else set()
-        health, nothing_unannounced = (
-            health_by_environment[component.environment_id],
-            component.environment_id not in unannounced_ids,
-        )
+        health = health_by_environment[component.environment_id]
+        nothing_unannounced = component.environment_id not in unannounced_ids
+        # An unpublished incident is not disclosed, but it prevents the component from showing as operational.
         states = states or {"working" if health.state == "in_order" and nothing_unannounced else "unknown"}
         state = next(state for state in WORST_FIRST if state in states)
         last_measurement = (
@@ -67,14 +66,8 @@ def list_component_statuses(
             else None
         )
         segments = [_build_history_segment(incident, now) for incident in reversed(incidents)]
-        statuses.append(
-            ComponentStatus(
-                component.name,
-                state,
-                segments,
-                last_measurement.at if last_measurement and last_measurement.is_within_threshold else None,
-            )
-        )
+        confirmed_at = last_measurement.at if last_measurement and last_measurement.is_within_threshold else None
+        statuses.append(ComponentStatus(component.name, state, segments, confirmed_at))
     return statuses
 
 

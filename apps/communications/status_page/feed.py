@@ -35,21 +35,22 @@ def list_entries(page: PublicPage) -> list[FeedEntry]:
 
 
 def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
+    """Yield one entry per public update, or a placeholder entry for an incident that has none."""
     for public_incident in (*page.ongoing, *page.past):
         incident = public_incident.incident
         for update in public_incident.updates:
             yield FeedEntry(
-                update.pk,
-                f"update-{update.pk}",
-                f"{update.phase_label}: {public_incident.title}",
-                update.text,
-                update.created_at,
-                update.corrected_at or update.created_at,
+                key=update.pk,
+                anchor=f"update-{update.pk}",
+                title=f"{update.phase_label}: {public_incident.title}",
+                text=update.text,
+                published_at=update.created_at,
+                changed_at=update.corrected_at or update.created_at,
             )
         if not public_incident.updates:
             changed_at = incident.resolved_at or incident.started_at
             resolved_text = status_words.PHASES[IncidentState.RESOLVED]
-            text = resolved_text if incident.resolved_at else status_words.WORDS_FOLLOW
+            text = resolved_text if incident.resolved_at else status_words.UPDATES_TO_FOLLOW
             yield FeedEntry(
                 incident.pk, f"incident-{incident.pk}", public_incident.title, text, incident.started_at, changed_at
             )

@@ -17,7 +17,7 @@ LINK_ADMISSION = "link"  # admission kind of streams opened by share link
 
 
 def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, Any]:
-    """Return the fragment's context. `audience` is OUTSIDE for organisation members, else the link's audience."""
+    """Return the fragment's context. `audience` is EXTERNAL for organisation members, else the link's audience."""
     return {
         "status": build_status(incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC),
         "anonymous": audience != EXTERNAL,

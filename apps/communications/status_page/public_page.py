@@ -61,7 +61,11 @@ class PublicIncident:
     @property
     def title(self) -> str:
         """The incident's title, or a generic one until there is a public update."""
-        return self.incident.title if self.updates else status_words.PROBLEM_WITH.format(part=self.component_name)
+        return (
+            self.incident.title
+            if self.updates
+            else status_words.GENERIC_INCIDENT_TITLE.format(part=self.component_name)
+        )
 
 
 @dataclass(frozen=True)
@@ -89,7 +93,7 @@ class PublicPage:
     @property
     def headline(self) -> str:
         """The display text of the overall state."""
-        return status_words.ALL_PARTS[self.state]
+        return status_words.OVERALL_STATUS_LABELS[self.state]
 
 
 def get_open_page(slug: str) -> StatusPage:
@@ -127,6 +131,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
 
 
 def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], now: datetime) -> list[Incident]:
+    """Return ongoing and recent incidents that are customer-visible or have a public update, newest first."""
     public_updates = Update.objects.filter(audience=Visibility.PUBLIC)
     incidents = Incident.objects.filter(organisation_id=page.organisation_id, environment_id__in=list(component_names))
     incidents = incidents.filter(Q(resolved_at=None) | Q(started_at__gte=now - HISTORY_PERIOD))
@@ -173,6 +178,7 @@ def configure(
     was_open = page.open
     page.open, page.words, page.mail = open, intro, mail
     page.save()
+    # Remove only the components that this user can see; the others were not in their form.
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
     Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
         environment__in=names
@@ -181,14 +187,17 @@ def configure(
         Component.objects.update_or_create(
             organisation=organisation, environment_id=environment_id, defaults={"name": name, "position": position}
         )
-    event_kind = events.PAGE_CHANGED if was_open == open else events.PAGE_OPENED if open else events.PAGE_CLOSED
-    record_event(event_kind, page, by=by, parts=", ".join(names.values()) or "nothing")
+    if was_open == open:
+        event_kind = events.PAGE_CHANGED
+    else:
+        event_kind = events.PAGE_OPENED if open else events.PAGE_CLOSED
+    record_event(event_kind, page, by=by, parts=", ".join(names.values()) or "none")
     return page
 
 
 def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
     """Serialize the current status, including a sentence that applications can display unchanged."""
-    working_on = status_words.WORKING_ON.format(title=page.ongoing[0].title) if page.ongoing else ""
+    working_on = status_words.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
     return {
         "state": page.state,
         "notice": working_on or f"{page.headline}.",

@@ -43,14 +43,15 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
     may_post_update(by, incident).raise_if_denied()
     if audience not in AUDIENCES:
         raise InvalidInputError(
-            "A link is for stakeholder or for public; the inside needs an account.", field="audience"
+            "Audience must be stakeholder or public. Internal updates require an account.", field="audience"
         )
     if expires_at is not None and expires_at <= timezone.now():
-        raise InvalidInputError("This time is over already, so the link would lead nowhere.", field="expires_at")
+        raise InvalidInputError("The expiry time must be in the future.", field="expires_at")
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
     if filter_active(Link.objects.filter(incident=incident)).count() >= MAX_ACTIVE_LINKS:
         raise ApplicationError(
-            f"{incident.reference} has {MAX_ACTIVE_LINKS} open links. Nothing was made; revoke one that is not used."
+            f"{incident.reference} has reached the limit of {MAX_ACTIVE_LINKS} active share links. Nothing "
+            "was changed. Revoke a link and try again."
         )
     link = Link.objects.create(
         organisation_id=incident.organisation_id,
@@ -113,10 +114,10 @@ def resolve_token(token: str) -> Link:
     pk = signed_links.unsign_id(token, SALT)
     link = Link.objects.select_related("organisation", "incident").filter(pk=pk).first() if pk else None
     if link is None:
-        raise _build_invalid_link_error(status_words.LINK_BROKEN.format(source="message"))
+        raise _build_invalid_link_error(status_words.LINK_INVALID.format(source="message"))
     if link.over:
-        reason_text = status_words.EXPIRED if link.over == "expired" else status_words.WITHDRAWN
-        raise _build_invalid_link_error(status_words.LINK_OVER.format(ended=reason_text))
+        reason_text = status_words.EXPIRED if link.over == "expired" else status_words.REVOKED
+        raise _build_invalid_link_error(status_words.LINK_INACTIVE.format(ended=reason_text))
     return link
 
 

@@ -24,8 +24,12 @@ def build_confirmation_email(subscription: Subscription) -> tuple[str, str]:
     topic = status_words.ABOUT_INCIDENT.format(title=incident.title) if incident else status_words.ABOUT_ALL
     placeholders = {"name": subscription.organisation.name, "about": topic, "page": get_subscription_url(subscription)}
     if subscription.confirmed_at:
-        return status_words.MAIL_KNOWN.format(**placeholders), status_words.MAIL_KNOWN_TEXT.format(**placeholders)
-    return status_words.MAIL_QUESTION.format(**placeholders), status_words.MAIL_QUESTION_TEXT.format(**placeholders)
+        return status_words.ALREADY_SUBSCRIBED_SUBJECT.format(
+            **placeholders
+        ), status_words.ALREADY_SUBSCRIBED_BODY.format(**placeholders)
+    return status_words.CONFIRMATION_SUBJECT.format(**placeholders), status_words.CONFIRMATION_BODY.format(
+        **placeholders
+    )
 
 
 def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
@@ -36,10 +40,10 @@ def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
     paragraphs = (
         f"{organisation.name}, {format_local_time(organisation, update.created_at)}",
         update.text,
-        status_words.MAIL_PROMISED.format(time=format_local_time(organisation, next_update_at))
+        status_words.EMAIL_NEXT_UPDATE.format(time=format_local_time(organisation, next_update_at))
         if next_update_at
         else "",
-        status_words.MAIL_PAGE.format(page=page_url) if page_url else "",
+        status_words.EMAIL_STATUS_PAGE.format(page=page_url) if page_url else "",
     )
     return f"{update.phase_label}: {incident.title}"[:200], "\n\n".join(filter(None, paragraphs))
 
@@ -47,7 +51,7 @@ def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
 SIGNER = Signer(salt="communications.subscription", sep=".")
 
 
-INVALID_LINK_MESSAGE = status_words.LINK_BROKEN.format(source="mail")
+INVALID_LINK_MESSAGE = status_words.LINK_INVALID.format(source="email")
 
 
 def get_subscription_url(subscription: Subscription) -> str:

@@ -167,10 +167,10 @@ def finalize_notice(notice: Notice, outcome: Outcome) -> bool:
         should_log = not failed_batches.exclude(pk=notice.pk).exists()
     if notice.subscribers and (unknown_emails := outcome.evidence.get("gone")):
         subscriptions.pause(
-            notice.organisation_id, unknown_emails, "The mail server says that there is no such address"
+            notice.organisation_id, unknown_emails, "The mail server reported that this address does not exist"
         )
     for email in notice.recipients:
-        notice.last_error = notice.last_error.replace(email, "an address")
+        notice.last_error = notice.last_error.replace(email, "[redacted]")
     notice.recipients, notice.leaving = [], []
     return should_log
 
@@ -188,7 +188,7 @@ def handle_webhook(sender: Any, *, connection: Connection, event: str, payload: 
     provider = registry.get_provider(connection.provider)
     if isinstance(provider, SupportsBounceReports) and (undeliverable := provider.undeliverable(event, payload)):
         subscriptions.pause(
-            connection.organisation_id, undeliverable, f"{provider.name} reports: {event.rpartition('.')[2]}"
+            connection.organisation_id, undeliverable, f"Reported by {provider.name}: {event.rpartition('.')[2]}"
         )
 
 

@@ -26,6 +26,7 @@ def notify_of_maintenance() -> int:
 
 @transaction.atomic
 def _notify_of_revision(maintenance_id: Any) -> int:
+    """Mark the latest revision as sent and, if the status page is public, queue its notifications."""
     unlocked = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
     maintenance = unlocked.exclude(told_revision=F("revision")).filter(pk=maintenance_id).first()
     if maintenance is None:

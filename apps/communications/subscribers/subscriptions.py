@@ -48,7 +48,9 @@ def enforce_ip_rate_limit(ip_address: str) -> None:
     """Count a subscription request from an IP address. Over the limit, raises before anything is stored."""
     key = f"subscribing:{hashlib.sha256(ip_address.encode()).hexdigest()}"
     if attempt_counter.get_count(key) >= MAX_PER_IP:
-        raise _build_rate_limit_error(f"{MAX_PER_IP} addresses were entered from here within an hour.")
+        raise _build_rate_limit_error(
+            f"Too many subscription requests from your IP address (limit: {MAX_PER_IP} per hour)."
+        )
     attempt_counter.increment(key, RATE_LIMIT_WINDOW)
 
 
@@ -69,7 +71,7 @@ def request_subscription(
     """
     email, connection, now = _clean_email(email), get_email_connection(organisation), timezone.now()
     if connection is None:
-        raise ApplicationError(f"{organisation.name} sends no mails from here. Nothing was kept.")
+        raise ApplicationError(f"Email subscriptions are not enabled for {organisation.name}. Nothing was changed.")
     existing = Subscription.objects.filter(organisation=organisation, address=email, incident=incident)
     if recent := existing.filter(asked_at__gt=now - RESEND_COOLDOWN).first():
         return recent
@@ -95,7 +97,9 @@ def follow_incident(incident: Incident, *, by: Person) -> Subscription:
     disabled.
     """
     if get_email_connection(incident.organisation) is None:
-        raise ApplicationError(f"{incident.organisation.name} sends no mails from here. Nothing was kept.")
+        raise ApplicationError(
+            f"Email subscriptions are not enabled for {incident.organisation.name}. Nothing was changed."
+        )
     now = timezone.now()
     subscription, _ = Subscription.objects.update_or_create(
         organisation_id=incident.organisation_id,
@@ -155,7 +159,7 @@ def describe_topic(subscription: Subscription) -> str:
     """Describe what a subscription covers: an incident, selected components or everything."""
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
-    return ", ".join(selection.component.name for selection in subscription.parts.all()) or "everything"
+    return ", ".join(selection.component.name for selection in subscription.parts.all()) or "all components"
 
 
 def delete_expired() -> int:
@@ -173,11 +177,9 @@ def _clean_email(raw_email: str) -> str:
     try:
         EmailValidator(allowlist=())(email)
     except ValidationError:
-        raise InvalidInputError(
-            "This is not a whole mail address, such as name@example.com.", field="address"
-        ) from None
+        raise InvalidInputError("Enter a valid email address, such as name@example.com.", field="address") from None
     if len(email) > MAX_EMAIL_LENGTH or not email.isascii():
-        raise InvalidInputError("Mails cannot be sent to this address. Enter another one.", field="address")
+        raise InvalidInputError("This email address is not supported. Enter a different address.", field="address")
     return email
 
 
@@ -186,15 +188,15 @@ def _enforce_rate_limits(organisation: Organisation, email: str) -> None:
     recent = Subscription.objects.filter(organisation=organisation, asked_at__gt=timezone.now() - RATE_LIMIT_WINDOW)
     if recent.filter(address=email).count() >= MAX_PER_EMAIL:
         raise _build_rate_limit_error(
-            "This address was entered several times within an hour. Look at the mails that it has."
+            "Too many subscription requests for this email address. Check your inbox for a confirmation email."
         )
     if recent.filter(confirmed_at=None).count() >= MAX_UNCONFIRMED:
-        raise _build_rate_limit_error("Very many people are asking for mails at the moment.")
+        raise _build_rate_limit_error("Too many subscription requests right now.")
 
 
 def _build_rate_limit_error(reason: str) -> RateLimitError:
     return RateLimitError(
-        f"{reason} Nothing was sent. Try again in an hour.", retry_after=int(RATE_LIMIT_WINDOW.total_seconds())
+        f"{reason} No email was sent. Try again in an hour.", retry_after=int(RATE_LIMIT_WINDOW.total_seconds())
     )
 
 

@@ -10,7 +10,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
 register = template.Library()
-register.simple_tag(unannounced_incidents.needs_public_decision, name="public_knows_nothing")
+register.simple_tag(unannounced_incidents.needs_public_decision)
 
 
 @register.simple_tag
@@ -20,6 +20,6 @@ def kept_from_public(incident: Incident) -> object:
 
 
 @register.filter
-def words_to_begin_with(incident: Incident) -> str:
+def default_update_text(incident: Incident) -> str:
     """Return default text for the incident's first update, or an empty string if it already has one."""
     return "" if incident.updates.exists() else PHASES.get(IncidentState(incident.state), "")

@@ -79,7 +79,7 @@ def request_approval(
     must be accountable for the text.
     """
     if not isinstance(by, Person):
-        raise ForbiddenError("Others must approve this update, so a person must request that. Use a personal token.")
+        raise ForbiddenError("This update requires approval, which only a user can request. Use a personal token.")
     duplicate = get_pending(incident).filter(author=by, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
         return duplicate.question
@@ -97,8 +97,7 @@ def request_approval(
         organisation=incident.organisation,
         kind=KIND,
         title=(
-            f"{'Correct for' if corrects else 'Tell'} {audience_label} about {incident.reference}: "
-            f"{pending_update.text}"
+            f"{'Edit' if corrects else 'Post'} {incident.reference} update for {audience_label}: {pending_update.text}"
         )[:300],
         url=reverse("communications:waiting", args=[incident.pk]),
         subject=pending_update,
@@ -141,7 +140,7 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
         )
     except InvalidInputError as error:
         raise ApplicationError(
-            f"{error.message} Nothing was told: take the message back and write it anew.", state=incident.state
+            f"{error.message} The update was not posted. Withdraw it and submit a new one.", state=incident.state
         ) from error
 
 
@@ -149,11 +148,13 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
 def withdraw(pending_update: WaitingUpdate, *, by: Person) -> WaitingUpdate:
     """Withdraw a pending update. Raises ForbiddenError unless `by` wrote it, ApplicationError if it is decided."""
     if pending_update.author_id != by.pk:
-        raise ForbiddenError("Only its author can withdraw it. Reject it instead.")
+        raise ForbiddenError("Only the author can withdraw this update. Reject it instead.")
     approval_request = Question.objects.select_for_update().get(pk=pending_update.question_id)
     if approval_request.state != "open":
         raise ApplicationError(
-            "It is decided already, so nothing was withdrawn.", code="decided", state=approval_request.state
+            "This update cannot be withdrawn because its approval request is closed.",
+            code="decided",
+            state=approval_request.state,
         )
     lifecycle.void(approval_request, by=by, reason="withdrawn by its author")
     return WaitingUpdate.objects.select_related("incident", "author", "question").get(pk=pending_update.pk)
@@ -163,14 +164,14 @@ def list_facts(approval_request: Question) -> list[Fact]:
     """Return the text, the audience and the next update interval for approvers."""
     pending_update = WaitingUpdate.objects.select_related("author", "corrects").get(question=approval_request)
     minutes = pending_update.next_update_minutes
-    replaced_facts = [Fact("Takes the place of", pending_update.corrects.text)] if pending_update.corrects else []
+    replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
     return [
-        Fact("For", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
-        Fact("The exact words", pending_update.text),
+        Fact("Audience", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
+        Fact("Message", pending_update.text),
         *replaced_facts,
         Fact("Phase", pending_update.phase_label),
-        Fact("Promises the next update", f"{minutes} minutes after it is told" if minutes else "no"),
-        Fact("If you approve", "It is published at once, on the status page. It cannot be withdrawn then."),
+        Fact("Next update due", f"{minutes} minutes after posting" if minutes else "Not scheduled"),
+        Fact("On approval", "The update is published on the status page immediately and cannot be withdrawn."),
     ]
 
 

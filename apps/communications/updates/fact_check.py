@@ -53,7 +53,7 @@ class IncidentFacts:
 
     now: datetime
     is_rolling_back: bool = False
-    error_rate_text: str = ""  # from the probe: "34 % of requests fail"
+    error_rate_text: str = ""  # from the synthetic check; empty unless above the threshold
     losses: Sequence[str] = ()
     healthy_at: datetime | None = None
 
@@ -61,14 +61,14 @@ class IncidentFacts:
 def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
     """Yield a message for each claim in `text` that contradicts the facts."""
     if facts.losses and (claim := NO_DATA_LOSS_RE.search(text)):
-        yield f"“{claim[0]}” is not so: {facts.losses[0].rstrip('.')}."
+        yield f"“{claim[0]}” conflicts with recorded data loss: {facts.losses[0].rstrip('.')}."
     if (claim := RESOLVED_CLAIM_RE.search(text)) and (facts.error_rate_text or facts.is_rolling_back):
-        yield f"“{claim[0]}” is not so yet: {facts.error_rate_text or 'a rollback is still under way'}."
+        yield f"“{claim[0]}” is premature: {facts.error_rate_text or 'a rollback is still in progress'}."
     if (claim := ETA_RE.search(text)) and facts.healthy_at:
         claimed_eta = facts.now + timedelta(minutes=int(claim[1]))
         if claimed_eta + ETA_TOLERANCE < facts.healthy_at:
             minutes = round((facts.healthy_at - facts.now).total_seconds() / 60)
-            yield f"“{claim[0]}…” is too soon: by the plan it takes {minutes} minutes more."
+            yield f"“{claim[0]}…” is too optimistic: the plan estimates {minutes} more minutes."
 
 
 def find_placeholders(text: str) -> list[str]:
@@ -77,7 +77,7 @@ def find_placeholders(text: str) -> list[str]:
 
 
 def collect_facts(incident: Incident) -> IncidentFacts:
-    """Return what words about the incident are held against."""
+    """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
     metrics = get_current_readings(incident, now)
     is_failing = exceeds_threshold(metrics, incident.environment.error_limit_percent)
@@ -93,11 +93,15 @@ def collect_facts(incident: Incident) -> IncidentFacts:
 def validate_text(incident: Incident, audience: str, text: str) -> None:
     """Raise InvalidInputError for unfilled placeholders, or for an external update that contradicts the facts."""
     if missing := find_placeholders(text):
-        raise InvalidInputError(f"Fill in {', '.join(missing)} first. Nothing was told.", field="text", missing=missing)
+        raise InvalidInputError(
+            f"Fill in these placeholders: {', '.join(missing)}. The update was not posted.",
+            field="text",
+            missing=missing,
+        )
     if audience == Visibility.INTERNAL:
         return
     if contradictions := list(iter_contradictions(text, collect_facts(incident))):
-        raise InvalidInputError(f"{' '.join(contradictions)} Nothing was told.", field="text", code="untrue")
+        raise InvalidInputError(f"{' '.join(contradictions)} The update was not posted.", field="text", code="untrue")
 
 
 def list_data_losses(incident: Incident) -> list[str]:
