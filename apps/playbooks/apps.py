@@ -24,7 +24,7 @@ class PlaybooksConfig(AppConfig):
         from apps.providers.connections.allowed_queries import register_query_source
         from apps.timeline.audit_log import event_recorded
 
-        # Approval requests: called when the last vote decides a request.
+        # Approval requests: called when a request is decided.
         register_decision_handlers(
             review.APPROVAL_KIND, granted=lifecycle.on_publication_granted, facts=review.list_facts
         )

@@ -22,7 +22,7 @@ from apps.playbooks.file_format.writer import content_hash, to_yaml
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-DEFAULT_DOCUMENT_NAME = "A document"
+DEFAULT_DOCUMENT_NAME = "A document"  # also used to look up earlier imports of an untitled document
 MIN_SHARED_LINE_RATIO = 0.5  # below this, two documents with the same name are unrelated
 
 
@@ -53,10 +53,10 @@ def correct(document: Document, *, by: Person, line: int, correction: str) -> Do
     permissions.may_edit(by, document).raise_if_denied()
     document = Document.objects.select_for_update().get(pk=document.pk)
     if correction not in {*BlockCategory, MANUAL_CHOICE} and not is_suggestion_key(correction):
-        raise InvalidInputError("This cannot be done with a line of a document. Nothing was changed.", field="wish")
+        raise InvalidInputError("Invalid correction for this line. Nothing was changed.", field="wish")
     if not is_correctable(document):
         raise ApplicationError(
-            "An earlier version read this document. Import it again to correct it here. Nothing was changed."
+            "This document was imported by an older version. Import it again to make corrections. Nothing was changed."
         )
     corrections = {
         int(line_number): stored_correction for line_number, stored_correction in document.corrections.items()
@@ -137,12 +137,12 @@ def _require_unmodified(revision: Revision | None, expected_hash: str) -> Revisi
     """Return the imported draft. Raises `ApplicationError` if it was edited, published or discarded since."""
     if revision is None:
         raise ApplicationError(
-            "The draft of this procedure was discarded. Import the document again. Nothing was changed."
+            "The draft for this procedure was discarded. Import the document again. Nothing was changed."
         )
     if revision.state != "draft" or revision.content_hash != expected_hash:
         name = revision.playbook.name
         raise ApplicationError(
-            f"“{name}” was changed in the editor since. Go on there. Nothing was changed here.",
+            f"“{name}” has changed since the import. Make further changes in the editor. Nothing was changed.",
             code="changed_meanwhile",
         )
     return revision

@@ -73,7 +73,7 @@ def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ())
     return replace(
         get_installed_catalogue(),
         people_roles=frozenset(holders),
-        around=OrganisationContext(holders, definitions, tuple(stale), role_permissions),
+        context=OrganisationContext(holders, definitions, tuple(stale), role_permissions),
     )
 
 

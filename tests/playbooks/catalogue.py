@@ -38,10 +38,10 @@ ACTIONS = {
     ),
 }
 CATALOGUE = Catalogue(
-    offers_by_use=tuple(
+    actions_by_use=tuple(
         (f"{role}.{role_action.name}", (ProviderAction("any", "Any", role_action),))
         for role, actions in sorted(ACTIONS.items())
         for role_action in actions
     ),
-    questions_by_use=build_provider_catalogue([ForeignProvider()]).questions_by_use,
+    checks_by_use=build_provider_catalogue([ForeignProvider()]).checks_by_use,
 )

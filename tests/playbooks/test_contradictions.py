@@ -177,7 +177,7 @@ def get_lint_codes(text: str, case: Contradiction) -> set[str]:
         if case.published_text
         else {}
     )
-    lint_context = replace(get_installed_catalogue(), around=OrganisationContext(playbooks=published))
+    lint_context = replace(get_installed_catalogue(), context=OrganisationContext(playbooks=published))
     return {finding.code for finding in build_report(parse(text), lint_context).findings}
 
 

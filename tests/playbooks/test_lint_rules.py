@@ -27,7 +27,7 @@ def get_findings(text: str, around: OrganisationContext | None = None) -> list[F
 
 def build_team_catalogue(around: OrganisationContext) -> Catalogue:
     holders = {role: frozenset({person} - {""}) for role, person in TEAM.items()}
-    return replace(get_installed_catalogue(), people_roles=frozenset(TEAM), around=replace(around, holders=holders))
+    return replace(get_installed_catalogue(), people_roles=frozenset(TEAM), context=replace(around, holders=holders))
 
 
 FLAGGED_CASES = [

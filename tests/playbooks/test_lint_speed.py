@@ -40,7 +40,7 @@ def test_other_playbooks_are_loaded_once(mavericks: Organisation, django_assert_
     with django_assert_num_queries(4):  # the fourth loads the texts
         library.build_catalogue(mavericks.pk)
     with django_assert_num_queries(3):
-        lint_context = library.build_catalogue(mavericks.pk).around
+        lint_context = library.build_catalogue(mavericks.pk).context
     assert [definition.slug for definition in (lint_context.playbooks or {}).values() if definition] == list(
         lint_context.playbooks or {}
     )
@@ -67,7 +67,7 @@ def _count_lint_calls(*, steps: int, others: int) -> int:
     lint_context = OrganisationContext(
         playbooks={f"other-{number}": replace(full_playbook, slug=f"other-{number}") for number in range(others)}
     )
-    catalogue, calls = replace(get_installed_catalogue(), around=lint_context), Counter[str]()
+    catalogue, calls = replace(get_installed_catalogue(), context=lint_context), Counter[str]()
     sys.setprofile(lambda frame, event, arg: calls.update([event]))
     try:
         build_report(long_playbook, catalogue)

@@ -144,7 +144,7 @@ def test_window_is_valid_if_any_provider_supports_it():
     minute_check = replace(LOSS_SHARE, resolution_seconds=60)
     minute_provider = type("Finer", (ForeignProvider,), {"checks": (minute_check,)})()
     catalogue = replace(
-        CATALOGUE, questions_by_use=build_provider_catalogue([ForeignProvider(), minute_provider]).questions_by_use
+        CATALOGUE, checks_by_use=build_provider_catalogue([ForeignProvider(), minute_provider]).checks_by_use
     )
     text = (
         f"{HEADER}steps:\n  - {{name: A, check: {{use: metrics.loss_share, with: {{window_minutes: 2, below: 1}}}}}}\n"
@@ -154,7 +154,7 @@ def test_window_is_valid_if_any_provider_supports_it():
 
 
 def test_no_loss_warning_when_provider_previews_loss():
-    catalogue = replace(CATALOGUE, offers_by_use=build_provider_catalogue([ForeignProvider()]).offers_by_use)
+    catalogue = replace(CATALOGUE, actions_by_use=build_provider_catalogue([ForeignProvider()]).actions_by_use)
     step = "{name: A, use: database.restore, with: {point: '2026-03-01T02:15:00Z'}}"
     assert not [
         finding

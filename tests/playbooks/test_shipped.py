@@ -32,7 +32,7 @@ def test_team_playbooks_have_no_findings_individually_or_together(team):
     catalogue = replace(
         get_installed_catalogue(),
         people_roles=frozenset(people),
-        around=OrganisationContext(holders=people, playbooks=playbooks),
+        context=OrganisationContext(holders=people, playbooks=playbooks),
     )
     findings = [
         (slug, finding.message)

@@ -16,7 +16,7 @@ from apps.playbooks.models import Document
 router = Router(tags=["playbooks"])
 
 
-@router.get("/playbooks/documents/{id}", summary="One imported document")
+@router.get("/playbooks/documents/{id}", summary="Get an imported document")
 def get_document(request: Request, id: str) -> dict[str, Any]:
     """Returns the import outcome of every line of a document, and the drafts created from it."""
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
@@ -30,7 +30,7 @@ class Correction(rest_api.Body):
     wish: str
 
 
-@router.post("/playbooks/documents/{id}/corrections", summary="Correct how a document was read")
+@router.post("/playbooks/documents/{id}/corrections", summary="Correct an imported document")
 @rest_api.idempotent
 def create_document_correction(request: Request, id: str, body: Correction) -> dict[str, Any]:
     """Reassigns a block of lines and rebuilds the drafts. A draft that was edited since is never overwritten."""

@@ -18,7 +18,7 @@ from apps.playbooks.matrix_overview import build_lines, get_conflicts_by_row, se
 router = Router(tags=["playbooks"])
 
 MAX_FIX_MINUTES = 365 * 24 * 60
-"""The farthest fix that is weighed against a way back: later than that, none is in sight."""
+"""Upper limit for the estimated time to fix. Anything longer counts as no fix expected."""
 
 
 class Told(rest_api.Body):
@@ -27,7 +27,7 @@ class Told(rest_api.Body):
     wrong: Symptom | None = None
     affected_users_percent: float | None = Field(None, ge=0, le=100)
     fix_minutes: Annotated[int, Field(ge=0, le=MAX_FIX_MINUTES), rest_api.AS_MINUTES] | None = Field(
-        None, description="Within how long a fix is live; absent: none is in sight."
+        None, description="Estimated minutes until a fix is live. Omit if no fix is expected."
     )
     workaround: bool | None = None
 
@@ -45,7 +45,7 @@ class Trouble(Told, rest_api.Listing):
     """If any triage answer is given, only the matching rows are listed."""
 
 
-@router.get("/matrix", response=dict, summary="The decision matrix, the strictest rows first")
+@router.get("/matrix", response=dict, summary="List decision matrix rows, strictest first")
 def list_matrix(request: Request, listing: Query[Trouble]) -> dict[str, Any]:
     """Lists the rows of all published playbooks.
 

@@ -82,7 +82,7 @@ def list_playbooks(request: Request, listing: Query[Playbooks]) -> dict[str, Any
     "/playbooks",
     response={201: dict},
     openapi_extra=OPENAPI_REQUEST_BODY,
-    summary="Draft a revision from YAML, JSON or a document",
+    summary="Create a draft from YAML, JSON or Markdown",
 )
 @rest_api.idempotent
 def create_draft(request: Request) -> Any:
@@ -105,7 +105,7 @@ def create_draft(request: Request) -> Any:
     "/playbooks/findings",
     response={200: dict},
     openapi_extra=OPENAPI_REQUEST_BODY,
-    summary="Try a text without saving it",
+    summary="Validate a playbook without saving",
 )
 def create_findings(request: Request) -> Any:
     """Lints the body and returns the findings, errors first, and whether it can be published. Nothing is saved.
@@ -119,7 +119,7 @@ def create_findings(request: Request) -> Any:
     return {"findings": [vars(finding) for finding in lint_report.findings], "publishable": not lint_report.errors}
 
 
-@router.get("/playbooks/{slug}", summary="One playbook")
+@router.get("/playbooks/{slug}", summary="Get a playbook")
 def get_playbook(request: Request, slug: str) -> dict[str, Any]:
     """Returns a playbook with the definition of its published revision."""
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
@@ -128,7 +128,7 @@ def get_playbook(request: Request, slug: str) -> dict[str, Any]:
     return serialize_playbook(playbook) | {"definition": _serialize_definition(published) if published else None}
 
 
-@router.get("/playbooks/{slug}/revisions/{number}", summary="One revision")
+@router.get("/playbooks/{slug}/revisions/{number}", summary="Get a revision")
 def get_revision(request: Request, slug: str, number: str) -> Any:
     """Returns a revision with its source text, parsed definition and linter findings.
 
@@ -161,7 +161,7 @@ def create_publication(request: Request, slug: str, number: str, body: Publicati
     revision = lifecycle.publish(
         get_revision_or_404(request, slug, number),
         by=actor,
-        comment=body.comment or f"Published by a program of {actor.name}, without a comment.",
+        comment=body.comment or f"Published via the API by {actor.name} with no comment.",
         edits=body.edits,
         justifications=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
@@ -170,7 +170,7 @@ def create_publication(request: Request, slug: str, number: str, body: Publicati
     return Status(201, serialize_revision(revision))
 
 
-@router.post("/playbooks/{slug}/retirement", response={201: dict}, summary="No longer offer a playbook")
+@router.post("/playbooks/{slug}/retirement", response={201: dict}, summary="Retire a playbook")
 @rest_api.idempotent
 def create_retirement(request: Request, slug: str, body: Retirement) -> Any:
     """Runs in progress are unaffected and its revisions are kept. Returns 409 if it is already retired."""
@@ -181,7 +181,7 @@ def create_retirement(request: Request, slug: str, body: Retirement) -> Any:
     )
 
 
-@router.post("/playbooks/{slug}/return", response={201: dict}, summary="Offer a retired playbook again")
+@router.post("/playbooks/{slug}/return", response={201: dict}, summary="Reinstate a retired playbook")
 @rest_api.idempotent
 def create_return(request: Request, slug: str) -> Any:
     """The playbook becomes available again with its last published revision."""
@@ -192,7 +192,7 @@ def create_return(request: Request, slug: str) -> Any:
     )
 
 
-@router.post("/playbooks/{slug}/confirmation", response={201: dict}, summary="Say that a playbook is still right")
+@router.post("/playbooks/{slug}/confirmation", response={201: dict}, summary="Mark a playbook as reviewed")
 @rest_api.idempotent
 def create_confirmation(request: Request, slug: str) -> Any:
     """Records a review of the published revision, and schedules the next one by the playbook's review interval."""
@@ -262,7 +262,7 @@ def _get_playbook_or_404(request: Request, slug: str) -> Playbook:
 def get_revision_or_404(request: Request, slug: str, number: str) -> Revision:
     """Return the revision identified by the path parameters. Raises `NotFoundError`."""
     if not (number.isascii() and number.isdigit() and len(number) < 10):
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     revisions = Revision.objects.select_related("playbook", "created_by", "published_by")
     return rest_api.get_or_404(revisions, request, playbook__slug=slug, number=int(number))
 
@@ -273,7 +273,7 @@ def _get_content_type(request: Request) -> str:
 
 def _read_body(request: Request) -> bytes:
     if len(request.body) > MAX_PLAYBOOK_BYTES:
-        raise rest_api.BodyTooLargeError("A playbook has at most 256 KB. Nothing was saved.")
+        raise rest_api.BodyTooLargeError("The playbook exceeds the 256 KB limit. Nothing was saved.")
     return request.body
 
 
@@ -288,4 +288,4 @@ def _read_body_as_yaml(request: Request) -> str:
     try:
         return body.decode("utf-8")
     except UnicodeDecodeError as error:
-        raise InvalidInputError("The body is not UTF-8 text. Nothing was saved.", code="malformed") from error
+        raise InvalidInputError("The request body must be valid UTF-8. Nothing was saved.", code="malformed") from error

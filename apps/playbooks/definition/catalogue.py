@@ -17,12 +17,12 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class ProviderAction:
-    """One provider's implementation of an action. `tells_loss` is True if it reports what would be lost."""
+    """One provider's implementation of an action. `reports_loss` is True if it reports what would be lost."""
 
     provider: str
     name: str
     action: Action
-    tells_loss: bool = False
+    reports_loss: bool = False
 
 
 @dataclass(frozen=True)
@@ -55,10 +55,10 @@ class Catalogue:
     An empty field means unknown, and produces no findings.
     """
 
-    offers_by_use: tuple[tuple[str, tuple[ProviderAction, ...]], ...] = ()
+    actions_by_use: tuple[tuple[str, tuple[ProviderAction, ...]], ...] = ()
     people_roles: frozenset[str] = frozenset()
-    questions_by_use: tuple[tuple[str, tuple[ProviderCheck, ...]], ...] = ()
-    around: OrganisationContext = OrganisationContext()
+    checks_by_use: tuple[tuple[str, tuple[ProviderCheck, ...]], ...] = ()
+    context: OrganisationContext = OrganisationContext()
 
     def get_actions(self, use: str) -> tuple[ProviderAction, ...]:
         """Return the providers' implementations of `<role>.<action>`."""
@@ -70,15 +70,15 @@ class Catalogue:
 
     def iter_uses(self) -> Iterator[str]:
         """Yield every known `<role>.<action>`."""
-        return (use for use, _ in self.offers_by_use)
+        return (use for use, _ in self.actions_by_use)
 
     @cached_property
     def _action_index(self) -> Mapping[str, tuple[ProviderAction, ...]]:
-        return dict(self.offers_by_use)
+        return dict(self.actions_by_use)
 
     @cached_property
     def _check_index(self) -> Mapping[str, tuple[ProviderCheck, ...]]:
-        return dict(self.questions_by_use)
+        return dict(self.checks_by_use)
 
 
 def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
@@ -87,18 +87,17 @@ def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
     checks: dict[str, list[ProviderCheck]] = {}
     for provider in providers:
         for role in provider.roles:
-            for check in (candidate for candidate in provider.checks if provider.offers(role, candidate)):
-                checks.setdefault(f"{role}.{check.name}", []).append(ProviderCheck(provider, check))
-            for action in (
-                candidate
-                for candidate in provider.actions
-                if role not in READ_ONLY_ROLES and provider.offers(role, candidate)
-            ):
-                provider_action = ProviderAction(
-                    provider.slug, provider.name, action, type(provider).airlock is not Provider.airlock
-                )
+            for check in provider.checks:
+                if provider.offers(role, check):
+                    checks.setdefault(f"{role}.{check.name}", []).append(ProviderCheck(provider, check))
+            for action in provider.actions:
+                if role in READ_ONLY_ROLES or not provider.offers(role, action):
+                    continue
+                # A provider reports data loss by overriding `airlock`.
+                overrides_airlock = type(provider).airlock is not Provider.airlock
+                provider_action = ProviderAction(provider.slug, provider.name, action, reports_loss=overrides_airlock)
                 actions.setdefault(f"{role}.{action.name}", []).append(provider_action)
-    return Catalogue(_freeze_sorted(actions), questions_by_use=_freeze_sorted(checks))
+    return Catalogue(_freeze_sorted(actions), checks_by_use=_freeze_sorted(checks))
 
 
 def _freeze_sorted(by_use: dict[str, list[T]]) -> tuple[tuple[str, tuple[T, ...]], ...]:

@@ -8,27 +8,27 @@ from dataclasses import dataclass
 from typing import Any
 
 FACT_DESCRIPTIONS: Mapping[str, str] = {
-    "release.flags": "the release turned flags on",
+    "release.flags": "the release enabled feature flags",
     "release.migrations": "the release ran a migration",
     "release.destructive_migrations": "the release ran a destructive migration",
-    "release.reversible_migrations": "every migration of the release can be undone",
-    "release.env_changes": "the release changed settings of the environment",
-    "incident.externally_visible": "customers see the incident",
-    "incident.severity": "the incident's severity",
-    "releases.by_hand": "people promote each release by hand there",
-    "connected.data": "a data connection is there",
-    "connected.code": "a code connection is there",
+    "release.reversible_migrations": "all migrations in the release are reversible",
+    "release.env_changes": "the release changed environment variables",
+    "incident.externally_visible": "the incident is customer-facing",
+    "incident.severity": "the incident severity",
+    "releases.by_hand": "releases are promoted manually in this environment",
+    "connected.data": "the environment has a data connection",
+    "connected.code": "the environment has a code connection",
 }
 NEGATED_DESCRIPTIONS: Mapping[str, str] = {
-    "release.flags": "the release turned no flag on",
-    "release.migrations": "the release ran no migration",
-    "release.destructive_migrations": "the release ran no destructive migration",
-    "release.reversible_migrations": "there is no migration that can be undone, or not all of them can",
-    "release.env_changes": "the release changed no setting of the environment",
-    "incident.externally_visible": "customers do not see the incident",
-    "releases.by_hand": "releases go live automatically there",
-    "connected.data": "no data connection is there",
-    "connected.code": "no code connection is there",
+    "release.flags": "the release enabled no feature flags",
+    "release.migrations": "the release ran no migrations",
+    "release.destructive_migrations": "the release ran no destructive migrations",
+    "release.reversible_migrations": "the release has no migrations, or not all of them are reversible",
+    "release.env_changes": "the release changed no environment variables",
+    "incident.externally_visible": "the incident is not customer-facing",
+    "releases.by_hand": "releases are promoted automatically in this environment",
+    "connected.data": "the environment has no data connection",
+    "connected.code": "the environment has no code connection",
 }
 CONNECTED_PREFIX = "connected."  # true if the environment has a connection of that role
 COMPARISON_FACTS = frozenset({"incident.severity"})  # must be compared with a value
@@ -61,19 +61,19 @@ class Condition:
             return f"{FACT_DESCRIPTIONS.get(self.fact, name)} is {'not ' if self.negated else ''}{self.value}"
         if self.negated:
             return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is empty or “no”")
-        return FACT_DESCRIPTIONS.get(self.fact, f"{name} was filled in")
+        return FACT_DESCRIPTIONS.get(self.fact, f"{name} is set")
 
 
 def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     """Parse a condition. Return an error message instead if the text is invalid."""
     match = CONDITION_RE.fullmatch(text)
     if match is None:
-        return "Write a condition as “release.migrations”, “not release.flags” or “inputs.method is reset”."
+        return "Invalid condition. Examples: “release.migrations”, “not release.flags”, “inputs.method is reset”."
     fact, value = match["fact"], match["value"] or ""
     if fact not in FACT_DESCRIPTIONS and fact.removeprefix("inputs.") not in inputs:
-        return f"“{fact}” is not known here. Known are: {', '.join(FACT_DESCRIPTIONS)}, and inputs.<name>."
+        return f"Unknown condition “{fact}”. Expected one of: {', '.join(FACT_DESCRIPTIONS)}, inputs.<name>."
     if fact in COMPARISON_FACTS and not value:
-        return f"Say what “{fact}” must be, for example “{fact} is P0”."
+        return f"“{fact}” requires a value, for example “{fact} is P0”."
     if value and fact in FACT_DESCRIPTIONS and fact not in COMPARISON_FACTS:
-        return f"“{fact}” is so or not; write it alone, or with “not” before it."
+        return f"“{fact}” is a boolean and takes no value. Use it alone or prefix it with “not”."
     return Condition(fact, value, bool(match["negated"]))

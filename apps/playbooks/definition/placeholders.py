@@ -52,7 +52,7 @@ class MissingPlaceholderError(Exception):
     def __init__(self, names: Collection[str]) -> None:
         self.names = tuple(names)
         joined_names = ", ".join(f"{{{name}}}" for name in self.names)
-        super().__init__(f"There is no value for {joined_names} here.")
+        super().__init__(f"No value is available for {joined_names}.")
 
 
 def iter_names(template: str) -> Iterator[str]:
@@ -77,10 +77,10 @@ def get_name_error(name: str, inputs: Collection[str]) -> str:
     if name in PLACEHOLDER_TYPES or (name.startswith("inputs.") and name.removeprefix("inputs.") in inputs):
         return ""
     if name != name.strip():
-        return f"Write {{{name.strip()}}} without spaces inside the braces."
+        return f"Remove the spaces inside the braces: {{{name.strip()}}}."
     if name.startswith("inputs."):
         return f"{{{name}}} is not declared under inputs."
-    return f"There is no placeholder {{{name}}}. To write these braces as they are, double them."
+    return f"Unknown placeholder {{{name}}}. Use double braces for literal text."
 
 
 def substitute(template: Any, values: Mapping[str, Any]) -> Any:

@@ -92,10 +92,7 @@ def get_declared_fields(dataclass_type: Any) -> Mapping[str, PlainField]:
 def _with_change_label(declaration: PlainField, name: str) -> PlainField:
     """Return the declaration with a `changed` derived from the field name, unless it has one."""
     readable_name = name.replace("_", " ")
-    return replace(
-        declaration,
-        changed=declaration.changed or (readable_name.capitalize() if declaration.is_list else f"The {readable_name}"),
-    )
+    return replace(declaration, changed=declaration.changed or readable_name.capitalize())
 
 
 def _to_dataclass_field(declaration: PlainField) -> Any:

@@ -77,12 +77,12 @@ class Approvals:
 
     @property
     def needs_no_approval(self) -> bool:
-        """True if a proposal may start without any vote."""
+        """True if a proposal may start without approval."""
         return not self.all_of and not self.any_of
 
     @property
     def roles(self) -> tuple[str, ...]:
-        """The slugs of all roles that may or must vote."""
+        """The slugs of all roles that may or must approve."""
         return self.all_of or self.any_of
 
 
@@ -191,7 +191,7 @@ class CheckStep(Step):
 
 @dataclass(frozen=True)
 class HumanStep(Step):
-    """Something a person does; the run waits for them. `changes` is what is different then, `expect` what they see.
+    """A manual step; the run waits for it. `changes` describes its effect, and `expect` the expected result.
 
     `restores` marks a database restore, to which the approval rules for restores apply.
     """
@@ -234,77 +234,73 @@ class Definition:
     kind: PlaybookKind = choice_field(  # noqa: RUF009
         PlaybookKind.ROLLBACK,
         "Direction",
-        "Back to a known-good release, or forward again after the fix.",
-        changed="The direction",
+        "Roll back to a known-good release, or roll forward after a fix.",
+        changed="Direction",
     )
-    summary: str = text_field("In one or two sentences", "Shown where it is chosen.")
+    summary: str = text_field("Summary", "One or two sentences, shown when selecting a playbook.")
     background: str = text_field(
-        "Background", "What one may want to read beside it, in Markdown.", page="about", changed="The background"
+        "Background", "Additional context. Markdown is supported.", page="about", changed="Background"
     )
-    owner: str = line_field("Who answers for it", page="about")
+    owner: str = line_field("Owner", page="about")
     edition: str = line_field(
-        "Your own number of this procedure", "The portal numbers revisions automatically.", page="about"
+        "Document version", "Your own version number. Revisions are numbered automatically.", page="about"
     )
     reviewers: tuple[str, ...] = slug_list_field(
-        "Who reads a draft before it is published",
-        "One person of each role says yes, or asks for changes.",
+        "Required reviewers",
+        "One user from each role must approve a draft before it is published.",
         page="about",
     )
     review_every_days: int | None = integer_field(
-        "Read it again every, in days",
-        "After that it is marked as out of date.",
+        "Review interval (days)",
+        "The playbook is marked as stale when a review is overdue.",
         page="about",
-        changed="The days between reviews",
+        changed="Review interval (days)",
         maximum=MAX_INTERVAL_DAYS,
     )
     drill_every_days: int | None = integer_field(
-        "Practise it every, in days",
-        "Outside production.",
+        "Drill interval (days)",
+        "Drills run in non-production environments.",
         page="about",
-        changed="The days between drills",
+        changed="Drill interval (days)",
         maximum=MAX_INTERVAL_DAYS,
     )
     only_practice: bool = boolean_field(
-        "Only for practice",
-        "Never offered nor run in production.",
+        "Drill only",
+        "The playbook cannot be selected or run in production.",
         page="about",
-        changed="Whether it is only for practice",
+        changed="Drill only",
     )
     keeps_release: bool = boolean_field(
-        "The release that is live stays",
-        "For settings, data and fixes that are built on the way: nobody has to choose another release.",
+        "Keep the current release",
+        "No rollback target is required. Use for configuration changes, data restores and hotfixes.",
         page="about",
-        changed="Whether the live release stays",
+        changed="Keep the current release",
     )
-    language: str = line_field("Language of its texts", "A code like en or en-AU.")
-    tags: tuple[str, ...] = slug_list_field("Words to find it by", "One a line, small letters.")
+    language: str = line_field("Language", "Language code, such as en or en-AU.")
+    tags: tuple[str, ...] = slug_list_field("Tags", "One per line, in lowercase.")
     links: tuple[Link, ...] = ()
     contacts: tuple[Contact, ...] = ()
     fits: Applicability = UNRESTRICTED
     recovery: Recovery | None = None
-    when_to_use: tuple[str, ...] = text_list_field("Use it when", "One reason a line.", changed="When to use it")
-    when_not_to_use: tuple[str, ...] = text_list_field(
-        "Do not use it when", "One reason a line.", changed="When not to use it"
-    )
+    when_to_use: tuple[str, ...] = text_list_field("When to use", "One per line.", changed="When to use")
+    when_not_to_use: tuple[str, ...] = text_list_field("When not to use", "One per line.", changed="When not to use")
     triggers: tuple[Trigger, ...] = ()
     decisions: tuple[DecisionRule, ...] = ()
-    safeguards: tuple[str, ...] = text_list_field(
-        "What must be true for it to work", "One a line. Those who propose and approve read it."
-    )
+    safeguards: tuple[str, ...] = text_list_field("Prerequisites", "One per line. Shown to requesters and approvers.")
     targets: Targets | None = None
     target_minutes: int | None = integer_field(
-        "It should take at most, in minutes", page="cost", changed="The target in minutes", maximum=MAX_TARGET_MINUTES
+        "Target duration (minutes)", page="cost", changed="Target duration (minutes)", maximum=MAX_TARGET_MINUTES
     )
     rto_minutes: int | None = integer_field(
-        "The service is promised back within, in minutes",
+        "RTO (minutes)",
         page="cost",
-        changed="The time to recover in minutes",
+        changed="RTO (minutes)",
         maximum=MAX_TARGET_MINUTES,
     )
     update_cadence_minutes: int | None = integer_field(
-        "Stakeholders hear something every, in minutes",
+        "Update interval (minutes)",
         page="messages",
-        changed="The minutes between updates",
+        changed="Update interval (minutes)",
         maximum=MAX_TARGET_MINUTES,
     )
     approvals: Approvals = DEFAULT_APPROVALS
@@ -313,18 +309,18 @@ class Definition:
     losses: tuple[Loss, ...] = ()
     steps: tuple[Step, ...]
     if_it_fails: str = slug_field(
-        "Then go on with",
-        "The playbook that comes next when this one has failed.",
-        changed="The playbook to go on with when this one fails",
+        "Fallback playbook",
+        "The playbook to use if this one fails.",
+        changed="Fallback playbook",
     )
     verification: tuple[Stage, ...] = ()
     messages: tuple[Message, ...] = ()
     checklists: tuple[Checklist, ...] = ()
     records: tuple[str, ...] = text_list_field(
-        "Where it has to be written down",
-        "One a line; each becomes something to tick.",
+        "Records to update",
+        "One per line. Each becomes a checklist item.",
         page="afterwards",
-        changed="Records to write",
+        changed="Records to update",
     )
     source_map: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
 

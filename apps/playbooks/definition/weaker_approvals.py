@@ -20,7 +20,8 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
     for severity in SEVERITIES:
         current_requirement = _get_requirement(current.approvals_for(severity)) if current else any_approver
         if not satisfies(_get_requirement(new.approvals_for(severity)), current_requirement):
-            return f"at {severity} it asks fewer or other people to start it"
+            return f"{severity} runs require fewer or different approvers"
+    # Each current step approval needs its own equally strict step approval in the new revision.
     unmatched = [_get_requirement(step.approvals) for step in new.steps if step.approvals]
     for step in current.steps if current else ():
         if not step.approvals:
@@ -29,7 +30,7 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
             (requirement for requirement in unmatched if satisfies(requirement, _get_requirement(step.approvals))), None
         )
         if covering is None:
-            return "one of its steps asks fewer or other people"
+            return "a step requires fewer or different approvers"
         unmatched.remove(covering)
     return ""
 

@@ -98,7 +98,7 @@ class _TokenWalker:
                 yield from self._iter_table_rows(index, end)
             elif token.type in ("fence", "code_block"):
                 yield from split_code_block(
-                    token.info.strip().lower(), token.content, *_get_line_range(token), token.type == "fence"
+                    token.info.strip().lower(), token.content, *_get_line_range(token), fenced=token.type == "fence"
                 )
             elif token.map and token.type != "hr":
                 yield from self._iter_text_blocks(BlockKind.TEXT, *_get_line_range(token))
@@ -122,11 +122,9 @@ class _TokenWalker:
         if kind is BlockKind.ITEM and (marker := LIST_MARKER_RE.match(raw)):
             raw = " " * marker.end() + raw[marker.end() :]
         text = fence_commands(textwrap.dedent(BLOCKQUOTE_RE.sub("", raw)).strip("\n").strip())
-        labelled_lines = (
-            text.split("\n")
-            if kind is BlockKind.TEXT and len(BOLD_LABEL_RE.findall(text)) == text.count("\n") + 1
-            else []
-        )
+        # A paragraph in which every line starts with a bold label is split into one block per line.
+        all_lines_labelled = len(BOLD_LABEL_RE.findall(text)) == text.count("\n") + 1
+        labelled_lines = text.split("\n") if kind is BlockKind.TEXT and all_lines_labelled else []
         if len(labelled_lines) > 1:
             for offset, line in enumerate(labelled_lines):
                 yield Block(kind, first_line + offset, first_line + offset, line.strip())
@@ -222,17 +220,15 @@ def _find_step_starts(lines: Sequence[str]) -> list[int]:
         return step_comments
     if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):
         return []
-    starts_numbered = bool(nonblank_lines := [line for line in lines if line.strip()]) and bool(
-        NUMBERED_LINE_RE.match(nonblank_lines[0])
-    )
-    for pattern in (NUMBERED_COMMENT_RE, *([NUMBERED_LINE_RE] if starts_numbered else [])):
-        numbered_lines = [
-            (index, int(number[1])) for index, line in enumerate(lines) if (number := pattern.match(line))
-        ]
-        if len(numbered_lines) > 1 and [number for _, number in numbered_lines] == list(
-            range(1, len(numbered_lines) + 1)
-        ):
-            return [index for index, _ in numbered_lines]
+    nonblank_lines = [line for line in lines if line.strip()]
+    patterns = [NUMBERED_COMMENT_RE]
+    if nonblank_lines and NUMBERED_LINE_RE.match(nonblank_lines[0]):
+        patterns.append(NUMBERED_LINE_RE)
+    for pattern in patterns:
+        number_by_index = {index: int(match[1]) for index, line in enumerate(lines) if (match := pattern.match(line))}
+        numbers = list(number_by_index.values())
+        if len(numbers) > 1 and numbers == list(range(1, len(numbers) + 1)):
+            return list(number_by_index)
     return []
 
 
@@ -251,6 +247,7 @@ def _format_code_block(language: str, lines: Sequence[str], *, is_step: bool) ->
     if not nonblank_lines:
         return title
     body = "\n".join(lines).strip("\n")
+    # The fence must be longer than any run of backticks in the body.
     fence = "`" * max(3, 1 + max((len(backticks) for backticks in re.findall("`+", body)), default=0))
     code = f"{fence}{re.sub(r'[^a-z0-9+#-].*', '', language)}\n{body}\n{fence}"
     return f"{title}\n\n{code}" if title else code

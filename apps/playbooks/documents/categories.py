@@ -39,7 +39,7 @@ class BlockCategory(StrEnum):
 class ClassifiedBlock:
     """A block and its category. `heading_path` lists the lines of its enclosing headings, including itself.
 
-    `label` is the heading or lead-in text above the block. `step_name` names a step whose text has no title.
+    `label` is the heading or lead-in text above the block. `name` names a step whose text has no title.
     """
 
     block: Block

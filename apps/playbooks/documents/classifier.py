@@ -118,18 +118,12 @@ class _Classifier:
             else self._classify_prose(section, heading_path)
         )
         forward_ids = {id(subsection) for subsection in list_forward_subsections(section)}
-        if (
-            starts_procedure
-            and len(
-                step_sections := [
-                    subsection
-                    for subsection in list_actionable_subsections(section)
-                    if id(subsection) not in forward_ids
-                ]
-            )
-            == 1
-        ):
-            self.procedure_body_ids.add(id(step_sections[0]))
+        if starts_procedure:
+            step_sections = [
+                subsection for subsection in list_actionable_subsections(section) if id(subsection) not in forward_ids
+            ]
+            if len(step_sections) == 1:
+                self.procedure_body_ids.add(id(step_sections[0]))
         if starts_procedure or in_procedure:
             self.prose_step_ids |= {
                 id(subsection) for subsection in list_numbered_steps(section) if not is_actionable(subsection)
@@ -149,7 +143,7 @@ class _Classifier:
                 heading, *body = self._classify_single_step(
                     subsection, (*heading_path, subsection.heading_line), category
                 )
-                yield from (replace(heading, name=f"{section.title}: one of these ways"), *body)
+                yield from (replace(heading, name=f"{section.title}: choose one option"), *body)
             else:
                 yield from self.classify_section(
                     subsection, heading_path, in_procedure=starts_procedure or in_procedure

@@ -62,6 +62,7 @@ def find_inline_commands(text: str) -> list[str]:
 def match_command(command: str) -> Fields | None:
     """Return the step that is exactly equivalent to `command`, or None if it must stay a manual step."""
     blanks = [match[0] for match in BLANK_RE.finditer(command)]
+    # Replace fill-in blanks such as `<deployment id>` with plain tokens, so that shlex does not split them.
     for index, blank in enumerate(blanks):
         command = command.replace(blank, f"GAP{index}", 1)
     try:
@@ -145,23 +146,23 @@ def _make_suggestion_builder(title: str, *steps: Fields, **inputs: Fields) -> Ca
 
 def _suggest_cache_delete(match: re.Match[str]) -> Suggestion:
     step = {"use": "cache.delete_prefix", "with": {"prefix": escape_braces(match[1])}}
-    return Suggestion("cache.delete_prefix", f"Delete the cache's keys that begin with “{match[1]}”", (step,))
+    return Suggestion("cache.delete_prefix", f"Delete cache keys with the prefix “{match[1]}”", (step,))
 
 
 def _suggest_flag_off(match: re.Match[str]) -> Suggestion:
     step = {"use": "flags.flags_off", "with": {"flags": [match[1]]}}
-    return Suggestion("flags.flags_off", f"Turn off the flag {match[1]}", (step,))
+    return Suggestion("flags.flags_off", f"Disable feature flag {match[1]}", (step,))
 
 
 def _suggest_chat_post(match: re.Match[str]) -> Suggestion:
     text = "{playbook.name}: {incident.title}. {rollback.url}"
     step = {"use": "chat.post", "with": {"text": text, "channel": match[1]}}
-    return Suggestion("chat.post", f"Write in {match[1]} what goes back and why", (step,))
+    return Suggestion("chat.post", f"Post a rollback notification in {match[1]}", (step,))
 
 
 def _suggest_alias_switch(match: re.Match[str]) -> Suggestion:
     step = {"use": "hosting.switch_alias", "with": {"alias": match[1], "deployment": TARGET_PLACEHOLDER}}
-    return Suggestion("hosting.switch_alias", f"Lead {match[1]} to the chosen deployment", (step,))
+    return Suggestion("hosting.switch_alias", f"Point {match[1]} to the target deployment", (step,))
 
 
 def _suggest_run_command(match: re.Match[str]) -> Suggestion:
@@ -169,7 +170,7 @@ def _suggest_run_command(match: re.Match[str]) -> Suggestion:
     role = "database" if re.search(r"db|migrat|schema", name) else "backend"
     return Suggestion(
         f"{role}.run",
-        f"Run the command “{name}”, once your operator allows it",
+        f"Run command “{name}” (must be allowed by the operator)",
         ({"use": f"{role}.run", "with": {"command": name}},),
     )
 
@@ -181,7 +182,7 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
         (
             r"vercel (?:rollback|promote)\b|promote (?:the |to )?(?:previous|last|old|production)|instant rollback",
             _make_suggestion_builder(
-                "Put the chosen deployment back",
+                "Roll back to the target deployment",
                 {"use": "hosting.rollback", "with": {"deployment": TARGET_PLACEHOLDER}},
             ),
         ),
@@ -190,16 +191,16 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
         (
             r"\b(?:clear|purge|flush|invalidate)\b[\w ]{0,30}\bcaches?\b",
             _make_suggestion_builder(
-                "Delete keys of the cache by their beginning",
+                "Delete cache keys by prefix",
                 {"use": "cache.delete_prefix", "with": {"prefix": "{inputs.cache_prefix}"}},
-                cache_prefix={"title": "What the keys to clear begin with"} | REQUIRED_INPUT,
+                cache_prefix={"title": "Cache key prefix"} | REQUIRED_INPUT,
             ),
         ),
         (
             r"\bgit revert\b|\brevert (?:the |a |this )?(?:\w+ )?(?:pull request|pr|merge request|merge"
             r"|commit|change)\b",
             _make_suggestion_builder(
-                "Revert a pull request on GitHub, and merge that",
+                "Create and merge a revert pull request on GitHub",
                 {"use": "code.revert_pull_request", "with": {"pull_request": "{inputs.pull_request}"}},
                 {
                     "name": "Merge the revert",
@@ -212,20 +213,20 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
         (
             r"(?:enable|turn on|put up|switch on) (?:the )?maintenance",
             _make_suggestion_builder(
-                "Put the maintenance page up", {"use": "hosting.maintenance_on", "turns_on": "maintenance"}
+                "Enable maintenance mode", {"use": "hosting.maintenance_on", "turns_on": "maintenance"}
             ),
         ),
         (
             r"(?:disable|turn off|take down|remove|switch off) (?:the )?maintenance",
             _make_suggestion_builder(
-                "Take the maintenance page down", {"use": "hosting.maintenance_off", "turns_off": "maintenance"}
+                "Disable maintenance mode", {"use": "hosting.maintenance_off", "turns_off": "maintenance"}
             ),
         ),
         (r"(?:disable|turn off|switch off) (?:the )?(?:feature )?(?:flag )?`([\w.-]{2,60})`", _suggest_flag_off),
         (
             r"(?:disable|turn off|switch off)[^.\n]{0,30}\bflags?\b",
             _make_suggestion_builder(
-                "Turn off the flags of the release",
+                "Disable the release's feature flags",
                 {"use": "flags.flags_off", "with": {"flags": "{release.flags}"}, "only_if": ["release.flags"]},
             ),
         ),
@@ -233,15 +234,15 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
             r"environment variables?\b[^.\n]{0,40}\b(?:previous|old|back)|(?:previous"
             r"|old) value[^.\n]{0,30}\benvironment variable",
             _make_suggestion_builder(
-                "Put one variable of the hosting back",
+                "Restore an environment variable",
                 {"use": "hosting.put_variable_back", "with": {"variable": "{inputs.variable}"}},
-                variable={"title": "Variable to put back"} | REQUIRED_INPUT,
+                variable={"title": "Environment variable to restore"} | REQUIRED_INPUT,
             ),
         ),
         (
             r"psql\b.{0,300}? -f +\S+",
             _make_suggestion_builder(
-                "Run SQL that the proposer pastes",
+                "Run a SQL script provided by the requester",
                 {"use": "database.run_script", "with": {"script": "{inputs.script}"}},
                 script={"title": "SQL to run"} | REQUIRED_INPUT,
             ),

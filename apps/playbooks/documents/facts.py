@@ -23,15 +23,11 @@ FIELD_LABEL_PATTERNS = (
 def parse_fact(line: str) -> dict[str, Any]:
     """Return the `recovery` field that the line sets, or an empty dict."""
     match = FACT_RE.match(line.strip())
-    name = next(
-        (
-            name
-            for name, pattern in FIELD_LABEL_PATTERNS
-            if match and re.fullmatch(pattern, match[1].strip(), re.IGNORECASE)
-        ),
-        "",
-    )
-    if not match or not name:
+    if not match:
+        return {}
+    label = match[1].strip()
+    name = next((name for name, pattern in FIELD_LABEL_PATTERNS if re.fullmatch(pattern, label, re.IGNORECASE)), "")
+    if not name:
         return {}
     if name == "downtime_minutes" and re.match(
         r"\W*(?:none|no\b|zero|keine|aucun|ningun|nenhum|nessun|geen)", match[2], re.IGNORECASE

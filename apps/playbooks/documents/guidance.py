@@ -64,17 +64,17 @@ QUOTED_MESSAGE_RE = re.compile(r"^([^:\n]{2,80}): *[\"“](.+?)[\"”]\.?$", re.
 SUBJECT_RE = re.compile(r"\ASubject: *([^\n]+)\n+")
 PUBLIC_AUDIENCE_RE = re.compile(r"external|agenc|client|customer|user|public|e-?mail", re.IGNORECASE)
 CATEGORY_DESCRIPTIONS = {
-    BlockCategory.SUMMARY: "What it is about, in a few words.",
-    BlockCategory.WHEN: "When to use it.",
-    BlockCategory.WHEN_NOT: "When not to use it.",
-    BlockCategory.APPROVAL: "Who must approve.",
-    BlockCategory.CONTACT: "Whom to call.",
-    BlockCategory.NEEDED: "What must be true for it to work.",
-    BlockCategory.LOSS: "A loss: whoever approves accepts it by name.",
-    BlockCategory.RULE: "A rule for decisions.",
-    BlockCategory.MESSAGE: "A message, ready to send.",
-    BlockCategory.AFTER: "Something to tick afterwards.",
-    BlockCategory.RECORD: "Where it is written down afterwards.",
+    BlockCategory.SUMMARY: "Imported as the summary.",
+    BlockCategory.WHEN: "Imported under “When to use”.",
+    BlockCategory.WHEN_NOT: "Imported under “When not to use”.",
+    BlockCategory.APPROVAL: "Imported as required approvers.",
+    BlockCategory.CONTACT: "Imported as a contact.",
+    BlockCategory.NEEDED: "Imported as a prerequisite.",
+    BlockCategory.LOSS: "Imported as data loss that approvers must accept.",
+    BlockCategory.RULE: "Imported as a decision rule.",
+    BlockCategory.MESSAGE: "Imported as a message template.",
+    BlockCategory.AFTER: "Imported as a checklist item.",
+    BlockCategory.RECORD: "Imported as a record to update.",
 }
 
 
@@ -108,7 +108,7 @@ class GuidanceExtractor:
             self._approvals(approval_blocks)
         if self.required_roles:  # the procedure's own requirement overrides shared ones
             self.fields["approvals"] = {"all_of": list(dict.fromkeys(self.required_roles))}
-        self._close()
+        self._finalise()
         return self.fields
 
     def _summary(self, classified: ClassifiedBlock, text: str) -> None:
@@ -120,7 +120,7 @@ class GuidanceExtractor:
             else:
                 prose_lines.append(line)
         if not prose_lines:
-            self.line_notes[classified.block.first_line] = "What it costs, and what it is for."
+            self.line_notes[classified.block.first_line] = "Imported as recovery details."
         else:
             text = " ".join(filter(None, (self.fields.get("summary"), strip_markdown("\n".join(prose_lines)))))
             self.fields["summary"] = text[:MAX_BACKGROUND_LENGTH]
@@ -129,7 +129,7 @@ class GuidanceExtractor:
         """Add a trigger if the text has a threshold, otherwise a `when_to_use` entry."""
         if triggers := parse_triggers(text):
             self._add("triggers", *triggers)
-            self.line_notes[classified.block.first_line] = "A trigger with its threshold."
+            self.line_notes[classified.block.first_line] = "Imported as a trigger with a threshold."
         else:
             self._add("when_to_use", text)
 
@@ -161,7 +161,7 @@ class GuidanceExtractor:
 
     def _after(self, classified: ClassifiedBlock, text: str) -> None:
         """Add an item to the checklist named by the block's label, creating the checklist if needed."""
-        title = classified.label[:120] or "Afterwards"
+        title = classified.label[:120] or "Post-rollback checklist"
         checklists = self.fields.setdefault("checklists", [])
         checklist = next((candidate for candidate in checklists if candidate["title"] == title), None)
         if checklist is None:
@@ -183,12 +183,12 @@ class GuidanceExtractor:
             self.fields.setdefault("approvals", {}).setdefault("ladder", []).append(
                 {"minutes": minutes, "roles": roles}
             )
-            self.line_notes[classified.block.first_line] = "Who is called when nobody has decided."
+            self.line_notes[classified.block.first_line] = "Imported as an escalation level."
             return
         self._to_background(classified)
         if re.search(r"\[[^\[\]]+\]|<[^<>]+>", classified.block.text):
             self.open_decisions[classified.block.first_line] = (
-                "Nobody can be reached here yet: write names, numbers and addresses into the contacts."
+                "Contact details are missing. Add names, phone numbers and email addresses to the contacts."
             )
 
     def _approvals(self, blocks: Sequence[ClassifiedBlock]) -> None:
@@ -231,7 +231,7 @@ class GuidanceExtractor:
         if not choice or not severity:
             self._to_background(classified)
             self.open_decisions[classified.block.first_line] = (
-                "Which severity is this, and what is done then? Add it to the rules for decisions."
+                "Could not determine the severity or action. Add this row to the decision rules manually."
             )
             return
         response_time = _find_cell(cells, "time|within")
@@ -272,7 +272,7 @@ class GuidanceExtractor:
         if subject or PUBLIC_AUDIENCE_RE.search(name):
             message["audience"] = "public"
         duplicate_count = sum(
-            classified["name"].startswith(message["name"]) for classified in self.fields.get("messages", [])
+            existing["name"].startswith(message["name"]) for existing in self.fields.get("messages", [])
         )
         message["name"] += f" ({duplicate_count + 1})" if duplicate_count else ""
         self._add("messages", message)
@@ -280,14 +280,14 @@ class GuidanceExtractor:
     def _to_background(self, classified: ClassifiedBlock) -> None:
         """Add the block to the background, and note that in the line report."""
         self.background.append(classified)
-        self.line_notes[classified.block.first_line] = "Background, in the author's words."
+        self.line_notes[classified.block.first_line] = "Imported as background."
 
     def _add(self, field_name: str, *values: Any) -> None:
         """Append the non-empty values to a list field, skipping duplicates."""
         existing = self.fields.setdefault(field_name, [])
         existing.extend(value for value in values if value and value not in existing)
 
-    def _close(self) -> None:
+    def _finalise(self) -> None:
         """Assemble the background, with each passage under its heading, and add the collected inputs."""
         content_blocks = [
             classified for classified in self.background if classified.block.kind is not BlockKind.HEADING

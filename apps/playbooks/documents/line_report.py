@@ -66,9 +66,7 @@ class LineReport:
             if line_number not in self.entries and LAYOUT_LINE_RE.fullmatch(line):
                 self.mark_kept(LAYOUT_MESSAGE, line_number)
             elif line_number not in self.entries:
-                self.mark_needs_decision(
-                    "Nothing here takes this up. Put it where it belongs, or leave it out.", line_number
-                )
+                self.mark_needs_decision("Not recognised. Assign this line to a section or exclude it.", line_number)
         return tuple(
             self.entries[line_number] for line_number in sorted(self.entries) if self.lines[line_number - 1].strip()
         )

@@ -43,7 +43,8 @@ THRESHOLD_RE = re.compile(
 PERCENT_RANGE_RE = re.compile(r"([0-9]{1,3}) *(?:-|–) *([0-9]{1,3}) *%")
 UP_TO_PERCENT_RE = re.compile(r"(?:<|≤|up to|less than|fewer than|under) *([0-9]{1,3}) *%", re.IGNORECASE)
 PRINTED_TRIGGER_RE = re.compile(
-    r"(?:([^()]{1,300}) \()?([a-z][a-z0-9 ]{2,60}?)(?: above ([0-9.]{1,12})| ([0-9.]{1,9}) % more than usual)"
+    r"(?:([^()]{1,300}) \()?([a-z][a-z0-9 ]{2,60}?)"
+    r"(?: above ([0-9.]{1,12})| ([0-9.]{1,9})(?:% above baseline| % more than usual))"
     r"(?: for ([0-9]{1,5}) minutes)?(?: in ([0-9]{1,5}) minutes)?\)?"
 )
 PERCENT, TIME, COUNT = "%", "ms", ""
@@ -161,6 +162,7 @@ def _parse_printed_trigger(match: re.Match[str]) -> dict[str, Any]:
 
 
 def _parse_prose_trigger(text: str) -> dict[str, Any]:
+    # Remove durations first, so that “for more than 5 minutes” is not read as a threshold.
     thresholds = list(THRESHOLD_RE.finditer(SUSTAINED_RE.sub(" ", WINDOW_RE.sub(" ", text))))
     signals = [(name, signal_unit) for name, signal_unit, pattern in SIGNAL_PATTERNS if pattern.search(text)]
     if len(thresholds) != 1 or not signals:
@@ -182,14 +184,11 @@ def _convert_threshold(amount: float, unit: str, signal_unit: str) -> dict[str, 
     if signal_unit == TIME:
         if unit == "%":
             return {"above_usual_percent": _round_amount(amount)}
-        factor = (
-            1
-            if unit == "ms" or unit.startswith("milli")
-            else 1000
-            if re.fullmatch(TIME_UNIT_PATTERNS["s"], unit)
-            else 0
-        )
-        return {"above": _round_amount(amount * factor)} if factor else {}
+        if unit == "ms" or unit.startswith("milli"):
+            return {"above": _round_amount(amount)}
+        if re.fullmatch(TIME_UNIT_PATTERNS["s"], unit):
+            return {"above": _round_amount(amount * 1000)}
+        return {}
     return {"above": _round_amount(amount)} if unit == signal_unit else {}
 
 

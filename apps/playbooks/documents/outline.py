@@ -165,7 +165,7 @@ class _OutlineParser:
                     path.pop()
                 path[-1].sections.append(section)
                 path.append(section)
-                self.position += 3
+                self.position += 3  # heading_open, inline, heading_close
             else:
                 path[-1].blocks.extend(self._parse_block())
         return root
@@ -176,7 +176,7 @@ class _OutlineParser:
         self.position += 1
         if token.type in ("paragraph_open", "heading_open"):
             lines = self._parse_inline(self.tokens[self.position])
-            self.position += 2
+            self.position += 2  # the inline token and the closing token
             return [Paragraph(lines)] if lines else []
         if token.type in ("fence", "code_block"):
             return [self._parse_code(token)]
@@ -193,6 +193,7 @@ class _OutlineParser:
 
     def _parse_code(self, token: Token) -> Code:
         start, end = token.map or [0, 0]
+        # `token.map` is 0-based. A fenced block's content starts on the line after the opening fence.
         content_line = start + 2 if token.type == "fence" else start + 1
         lines = token.content.removesuffix("\n").split("\n")
         code_lines = tuple(Line(line_number, text) for line_number, text in enumerate(lines, start=content_line))

@@ -49,9 +49,10 @@ NO_APPROVAL_RE = re.compile(r"\b(?:no|without(?: any)?) approval", re.IGNORECASE
 APPROVAL_RE = re.compile(r"approv|consult|authori[sz]|agree", re.IGNORECASE)
 CRITERIA_MET_RE = re.compile(r"\b(?:if|when) (?:the )?(?:rollback )?criteria (?:are |is )?met\b", re.IGNORECASE)
 PRINTED_RULE_RE = re.compile(
-    r"(?:At (P[0-3]): )?(?:(Nobody has to (?:approve|agree))|([\w +-]{2,300}) must (?:approve|agree)|"
-    r"([0-9]{1,2}) of these: ([\w, -]{2,300}?))"
-    r"(?:, within ([0-9]{1,5}) minutes)?\.(?: Tell ([\w +-]{2,300}) afterwards\.)?"
+    r"(?:At (P[0-3]): )?(?:(No approval required|Nobody has to (?:approve|agree))|"
+    r"([\w +-]{2,300}) must (?:approve|agree)|"
+    r"(?:Requires )?([0-9]{1,2}) of (?:the following|these): ([\w, -]{2,300}?))"
+    r"(?:, within ([0-9]{1,5}) minutes)?\.(?: (?:Notify|Tell) ([\w +-]{2,300}) afterwards\.)?"
 )
 EMAIL_RE = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,63}(?:\.[\w-]{1,63}){1,10}")
 PHONE_RE = re.compile(r"(?<![\w.])(?:\+|\()?[0-9][0-9 ()./-]{4,24}[0-9](?![\w])")
@@ -85,7 +86,7 @@ def parse_approvals(passages: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
         and not review_prompt
         and (unknown_roles := [name for name in custom_roles if slugify_role(name) not in known_roles])
     ):
-        return rule, f"“{unknown_roles[0]}” is no role that is known here. Set who must approve."
+        return rule, f"Unknown role “{unknown_roles[0]}”. Set the required approvers manually."
     return rule, review_prompt
 
 
@@ -98,9 +99,8 @@ def _infer_approval_rule(passages: Sequence[tuple[str, str]]) -> tuple[Fields, s
             rules |= {"by_severity": rules.get("by_severity", {}) | {match[1]: rule}} if match[1] else rule
         return rules, ""
     if severity_rules := _parse_severity_rules(passages):
-        return {
-            "by_severity": severity_rules
-        }, "Who approves at the severities that are not named? The draft asks as usual there."
+        review_prompt = "Some severities may have no approvers listed. The draft uses the default approvers for those."
+        return {"by_severity": severity_rules}, review_prompt
     role_passages = [pair for pair in passages if find_roles(pair[1])]
     passages = [pair for pair in role_passages if APPROVAL_RE.search(pair[1])] or role_passages or passages
     full_text = CRITERIA_MET_RE.sub(
@@ -108,18 +108,19 @@ def _infer_approval_rule(passages: Sequence[tuple[str, str]]) -> tuple[Fields, s
     )
     roles = find_roles("\n".join(text for _, text in passages))
     if not roles:
-        return {}, "Set who must approve: no role of this is known here."
+        return {}, "No known role found. Set the required approvers manually."
     due_minutes = parse_max_minutes(full_text)
     deadline = {"due_minutes": due_minutes} if due_minutes else {}
     if NEGATION_RE.search(full_text) or CONDITIONAL_RE.search(full_text):
-        return {"all_of": roles[:1]} | deadline if len(roles) == 1 else {"any_of": roles} | deadline, (
-            "This depends on the case. Set who must approve, for each severity if need be."
-        )
+        approvers = {"all_of": roles} if len(roles) == 1 else {"any_of": roles}
+        return approvers | deadline, "This rule is conditional. Set the required approvers, per severity if needed."
     if len(roles) == 1 or (ALL_OF_RE.search(full_text) and not ANY_OF_RE.search(full_text)):
         return {"all_of": roles} | deadline, ""
     if ANY_OF_RE.search(full_text) and not re.search(r"\bboth\b|\ball of\b|\bmust\b", full_text, re.IGNORECASE):
         return {"any_of": roles} | deadline, ""
-    return {"all_of": roles} | deadline, "Must all of them agree, or is one enough? The draft asks all."
+    return {
+        "all_of": roles
+    } | deadline, "Could not determine whether one or all of these roles must approve. The draft requires all."
 
 
 def _parse_severity_rules(passages: Sequence[tuple[str, str]]) -> Fields:
@@ -137,13 +138,13 @@ def _parse_severity_rules(passages: Sequence[tuple[str, str]]) -> Fields:
 def _parse_printed_rule(match: re.Match[str]) -> Fields:
     """Parse the portal's print format, such as “At P1: CTO must approve, within 10 minutes.”"""
     _, no_approval, all_of, needed, any_of, due_minutes, notified_roles = match.groups()
-    rule: Fields = (
-        {"all_of": []}
-        if no_approval
-        else {"all_of": _split_role_slugs(all_of)}
-        if all_of
-        else {"any_of": _split_role_slugs(any_of)}
-    )
+    rule: Fields
+    if no_approval:
+        rule = {"all_of": []}
+    elif all_of:
+        rule = {"all_of": _split_role_slugs(all_of)}
+    else:
+        rule = {"any_of": _split_role_slugs(any_of)}
     return (
         rule
         | ({"needed": int(needed)} if needed and int(needed) > 1 else {})
@@ -165,7 +166,7 @@ def parse_contact(cells: Sequence[str], headers: Sequence[str], label: str) -> F
         return None
     other_cells = [URL_RE.sub("", EMAIL_RE.sub("", PHONE_RE.sub("", cell))).strip(" :–—-,;()[]") for cell in cells]
     other_cells = [cell for cell in other_cells if cell and not CONTACT_LABEL_RE.fullmatch(cell)]
-    name = other_cells[0] if other_cells else label or "Somebody"
+    name = other_cells[0] if other_cells else label or "Unnamed contact"
     roles = find_roles(full_text) or find_roles(label)
     fields = {
         "name": name[:120],

@@ -17,6 +17,34 @@ SEVERITY_CHOICE_RE = re.compile(r"\[?\bP0/P1(?:/P2)?(?:/P3)?\b\]?")
 BRACES_RE = re.compile(r"\{([ ]{0,8}[\w.\[\]!:-]{1,80}[ ]{0,8})\}")
 # The label printed for each placeholder, so that a reader can fill it in manually.
 PLACEHOLDER_LABELS = {
+    "release.version": "version being rolled back",
+    "release.reference": "deployment being rolled back",
+    "release.commit": "commit being rolled back",
+    "release.flags": "release feature flags",
+    "target.version": "rollback target version",
+    "target.reference": "rollback target deployment",
+    "target.commit": "rollback target commit",
+    "previous.version": "live version",
+    "previous.reference": "live deployment",
+    "previous.commit": "live commit",
+    "incident.title": "incident title",
+    "incident.severity": "incident severity",
+    "incident.number": "incident number",
+    "incident.url": "incident URL",
+    "incident.summary": "incident summary",
+    "incident.affected": "incident impact",
+    "service.slug": "service slug",
+    "service.name": "service name",
+    "environment.name": "environment name",
+    "environment.url": "public URL",
+    "organisation.name": "organisation name",
+    "rollback.url": "rollback URL",
+    "rollback.requester": "rollback requester",
+    "time.now": "current time",
+    "now.error_rate": "current error rate",
+}
+# Labels printed by older versions, which the importer still recognises.
+LEGACY_PLACEHOLDER_LABELS = {
     "release.version": "version taken back",
     "release.reference": "deployment taken back",
     "release.commit": "commit taken back",
@@ -24,9 +52,6 @@ PLACEHOLDER_LABELS = {
     "target.version": "version to go back to",
     "target.reference": "deployment to go back to",
     "target.commit": "commit to go back to",
-    "previous.version": "live version",
-    "previous.reference": "live deployment",
-    "previous.commit": "live commit",
     "incident.title": "what is wrong",
     "incident.severity": "how bad it is",
     "incident.number": "number of the incident",
@@ -44,7 +69,7 @@ PLACEHOLDER_LABELS = {
     "now.error_rate": "error rate now",
 }
 PLACEHOLDER_PATTERNS = (
-    *((re.escape(label), name) for name, label in PLACEHOLDER_LABELS.items()),
+    *((re.escape(label), name) for name, label in (*PLACEHOLDER_LABELS.items(), *LEGACY_PLACEHOLDER_LABELS.items())),
     (r"prev(ious)?[- ]deployment|deployment[- ](id|url)|[\w-]+-deployment-url", "target.reference"),
     (r"vX\.Y\.Z", "release.version"),
     (r"version", "target.version"),
@@ -99,6 +124,7 @@ class BlankConverter:
         return f"{{inputs.{name}}}"
 
     def _resolve_placeholder(self, blank: re.Match[str], preceding_text: str, is_message: bool, required: bool) -> str:
+        """Return the placeholder name for a blank. An unrecognised blank is declared as a new input."""
         blank_text = next(filter(None, blank.groups()))
         placeholder = next(
             (name for pattern, name in PLACEHOLDER_PATTERNS if re.fullmatch(pattern, blank_text, re.IGNORECASE)), ""

@@ -56,7 +56,7 @@ def preprocess_document(lines: Sequence[str]) -> PreprocessedDocument:
         if len(line) > MAX_LINE_LENGTH:
             document.lines[line_number - 1] = ""
             document.skip_reasons[line_number] = (
-                f"Longer than {MAX_LINE_LENGTH:,} characters, as a picture is: it stays in the document."
+                f"Not imported: the line exceeds {MAX_LINE_LENGTH:,} characters and may be an embedded image."
             )
     _extract_front_matter(document)
     _transform_non_code_lines(document, _CommentStripper())
@@ -89,7 +89,7 @@ class _CommentStripper:
         if not self.in_comment and not line.lstrip().startswith("<!--"):
             return line, ""
         self.in_comment = "-->" not in line
-        return line.partition("-->")[2], "A comment for tools."
+        return line.partition("-->")[2], "HTML comment."
 
 
 class _WrapperTagStripper:
@@ -101,7 +101,7 @@ class _WrapperTagStripper:
         if not (self.in_tag or WRAPPER_TAG_RE.match(line)):
             return line, ""
         self.in_tag = ">" not in line
-        return "", "A frame around the text."
+        return "", "Wrapper tag."
 
 
 class _HtmlConverter:
@@ -135,6 +135,7 @@ class _HtmlConverter:
         return BULLET_RE.sub(r"\1- ", line)
 
     def _convert_tag(self, line_number: int, tag: str) -> str:
+        """Return the Markdown for an HTML tag, and track open lists and `<details>` elements."""
         name, is_closing = re.sub(r"\W.*", "", tag.strip("</>").lower()), tag.startswith("</")
         if name in ("ol", "ul"):
             self.ordered_stack = self.ordered_stack[:-1] if is_closing else [*self.ordered_stack, name == "ol"]
@@ -180,5 +181,5 @@ def _extract_front_matter(document: PreprocessedDocument) -> None:
         root = {} if all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines) else None
     if isinstance(root, dict):
         document.front_matter = root
-        document.skip_reasons |= dict.fromkeys(range(start + 1, end + 2), "Front matter: it stays in the document.")
+        document.skip_reasons |= dict.fromkeys(range(start + 1, end + 2), "Front matter. Kept in the source document.")
         document.lines[start : end + 1] = [""] * (end + 1 - start)

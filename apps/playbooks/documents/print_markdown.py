@@ -29,9 +29,9 @@ from apps.playbooks.documents.manual_steps import format_manual_instruction
 from apps.playbooks.documents.placeholders import PLACEHOLDER_LABELS
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 
-EVIDENCE_MESSAGE = "Write down how you know."
+EVIDENCE_MESSAGE = "Record evidence of the result."
 SOURCE_FENCE_INFO = "yaml playbook"  # marks the embedded YAML for re-import
-SOURCE_SUMMARY = "The playbook for the portal. Import this document, and it is exactly this one again."
+SOURCE_SUMMARY = "Playbook source (YAML). Import this document to recreate the playbook exactly."
 
 
 def to_markdown(definition: Definition, *, origin: str = "") -> str:
@@ -65,7 +65,7 @@ def _render_metadata(definition: Definition) -> Iterator[str]:
     """Yield the owner, version and time targets."""
     metadata = {"Owner": definition.owner, "Version": definition.edition}
     lines = [f"**{name}**: {value}  " for name, value in metadata.items() if value]
-    lines += [f"It must be done in ≤ {definition.target_minutes} minutes.  "] if definition.target_minutes else []
+    lines += [f"Target duration ≤ {definition.target_minutes} minutes.  "] if definition.target_minutes else []
     lines += (
         [f"Updates every {definition.update_cadence_minutes} minutes.  "] if definition.update_cadence_minutes else []
     )
@@ -98,20 +98,18 @@ class _MarkdownRenderer:
     def render_preamble(self) -> Iterator[str]:
         """Yield the sections to read before starting."""
         definition = self.definition
-        yield from _render_section(
-            "When to use it", [*definition.when_to_use, *map(_format_trigger, definition.triggers)]
-        )
-        yield from _render_section("When not to use it", definition.when_not_to_use)
+        yield from _render_section("When to use", [*definition.when_to_use, *map(_format_trigger, definition.triggers)])
+        yield from _render_section("When not to use", definition.when_not_to_use)
         yield from _render_decision_table(definition)
-        yield from _render_section("What must be true", definition.safeguards)
-        yield from _render_section("Who must approve", _render_approval_rules(definition))
+        yield from _render_section("Prerequisites", definition.safeguards)
+        yield from _render_section("Required approvers", _render_approval_rules(definition))
         escalation_levels = [
             f"{' and '.join(map(format_role, level.roles))} ({level.minutes} min)"
             for level in definition.approvals.ladder
         ]
-        yield from _render_section("Escalation: who is called while nobody has decided", escalation_levels)
+        yield from _render_section("Escalation policy", escalation_levels)
         yield from _render_section(
-            "What is lost", [self.fill_placeholders(loss.text) for loss in definition.losses], checkboxes=True
+            "Data loss", [self.fill_placeholders(loss.text) for loss in definition.losses], checkboxes=True
         )
         all_steps = (*definition.steps, *(check for stage in definition.verification for check in stage.checks))
         uses_environment_url = any(isinstance(step, CheckStep) and step.check.path for step in all_steps)
@@ -124,8 +122,8 @@ class _MarkdownRenderer:
             *(label[:1].upper() + label[1:] for label in labels),
             *(playbook_input.title for playbook_input in definition.inputs),
         ]
-        yield from _render_section("Write down first", [f"{label}: {'_' * 24}" for label in prompts], checkboxes=True)
-        yield from _render_section("Whom to call", map(_format_contact, definition.contacts))
+        yield from _render_section("Values to fill in", [f"{label}: {'_' * 24}" for label in prompts], checkboxes=True)
+        yield from _render_section("Contacts", map(_format_contact, definition.contacts))
 
     def render_steps(self) -> Iterator[str]:
         """Yield the steps, preceded by their duration, downtime and impact."""
@@ -144,31 +142,31 @@ class _MarkdownRenderer:
         for position, step in enumerate(definition.steps, start=1):
             yield self._render_step(position, step)
         if definition.if_it_fails:
-            yield f"If it fails, go on with the playbook `{definition.if_it_fails}`.\n"
+            yield f"Fallback playbook: `{definition.if_it_fails}`.\n"
 
     def render_follow_up(self) -> Iterator[str]:
         """Yield the messages, checklists, follow-up checks, records, links and background."""
         definition = self.definition
         if definition.messages:
-            yield "## Messages, ready to copy\n"
+            yield "## Message templates\n"
             yield from map(self._render_message, definition.messages)
         yield from (part for checklist in definition.checklists for part in _render_checklist(checklist))
         yield from _render_section(
-            "Afterwards, again", [text for stage in definition.verification for text in self._render_stage(stage)]
+            "Follow-up checks", [text for stage in definition.verification for text in self._render_stage(stage)]
         )
-        yield from _render_section("Where it is written down", definition.records, checkboxes=True)
-        yield from _render_section("Read beside it", map(_format_link, definition.links))
+        yield from _render_section("Records", definition.records, checkboxes=True)
+        yield from _render_section("Related links", map(_format_link, definition.links))
         if definition.background:
             yield f"## Background\n\n{definition.background.strip()}\n"
 
     def _render_step(self, position: int, step: Step) -> str:
         lines = [f"Only if {condition.describe()}." for condition in step.only_if]
         if step.approvals:
-            lines.append(f"Go on only when {' and '.join(map(format_role, step.approvals.roles))} agree.")
-        lines += [f"Lost for good: {self.fill_placeholders(loss.text)}" for loss in step.losses]
+            lines.append(f"Requires approval from {' and '.join(map(format_role, step.approvals.roles))}.")
+        lines += [f"Data loss: {self.fill_placeholders(loss.text)}" for loss in step.losses]
         lines += self._render_instructions(step)
         if step.if_it_fails:
-            lines.append(f"If it fails, go on with the playbook `{step.if_it_fails}`.")
+            lines.append(f"If this step fails, use playbook `{step.if_it_fails}`.")
         marker = f"{position}. "
         indent = " " * len(marker)  # align nested content with the item's text
         bullets = [f"{indent}- {line.replace(chr(10), chr(10) + indent + '  ')}" for line in lines]
@@ -182,29 +180,29 @@ class _MarkdownRenderer:
         if isinstance(step, HumanStep):
             text = self.fill_placeholders(step.instructions)
             lines = [text] if "```" in text else [line.strip().removeprefix("- ") for line in text.split("\n")]
-            lines += [f"Afterwards: {step.changes}"] if step.changes else []
-            lines += [f"You see: {step.expect}"] if step.expect else []
+            lines += [f"Effect: {step.changes}"] if step.changes else []
+            lines += [f"Expected result: {step.expect}"] if step.expect else []
             return [*filter(None, lines), *([EVIDENCE_MESSAGE] if step.evidence else [])]
         return []
 
     def _render_check(self, check: Check) -> str:
         """Return instructions for running the check manually."""
         if check.use:
-            return format_manual_instruction(check.use, self.fill_placeholders(check.parameters), verb="Look for")
+            return format_manual_instruction(check.use, self.fill_placeholders(check.parameters), verb="Run")
         url = (
             self.fill_placeholders(check.url)
             or f"{self.placeholder_labels['environment.url']}{self.fill_placeholders(check.path)}"
         )
-        expectations = [f"answers {check.status}" if check.status else "answers"]
-        expectations += [f"shows “{self.fill_placeholders(check.contains)}”"] if check.contains else []
-        return f"Type `curl -sSi '{url}'`, or open it. It {' and '.join(expectations)}."
+        expectations = [f"returns {check.status}" if check.status else "responds"]
+        expectations += [f"contains “{self.fill_placeholders(check.contains)}”"] if check.contains else []
+        return f"Run `curl -sSi '{url}'` or open the URL. Verify that the page {' and '.join(expectations)}."
 
     def _render_message(self, message: Message) -> str:
         subject = f"Subject: {self.fill_placeholders(message.subject)}\n\n" if message.subject else ""
         text = f"{subject}{self.fill_placeholders(message.text)}".rstrip("\n")
         fence = "`" * max(3, 1 + max((len(backticks) for backticks in re.findall("`+", text)), default=0))
         channel_suffix = f", in {message.channel}" if message.channel else ""
-        return f"### {message.name}\n\nFor: {message.audience}{channel_suffix}\n\n{fence}\n{text}\n{fence}\n"
+        return f"### {message.name}\n\nAudience: {message.audience}{channel_suffix}\n\n{fence}\n{text}\n{fence}\n"
 
     def _render_stage(self, stage: Stage) -> Iterator[str]:
         texts = [item.text for item in stage.items] + [
@@ -249,13 +247,15 @@ def _render_approval_rules(definition: Definition) -> Iterator[str]:
 
 
 def _format_approval_rule(rule: Approvals) -> str:
-    notify_text = f" Tell {_join_roles(rule.told_after)} afterwards." if rule.told_after else ""
+    """Format an approval rule. Keep the wording in sync with `people.PRINTED_RULE_RE`, which parses it on import."""
+    notify_text = f" Notify {_join_roles(rule.told_after)} afterwards." if rule.told_after else ""
     deadline_text = f", within {rule.due_minutes} minutes" if rule.due_minutes else ""
     if rule.needs_no_approval:
-        return f"Nobody has to approve.{notify_text}"
+        return f"No approval required.{notify_text}"
     if rule.all_of:
         return f"{_join_roles(rule.all_of)} must approve{deadline_text}.{notify_text}"
-    return f"{rule.needed} of these: {', '.join(map(format_role, rule.any_of))}{deadline_text}.{notify_text}"
+    role_names = ", ".join(map(format_role, rule.any_of))
+    return f"Requires {rule.needed} of the following: {role_names}{deadline_text}.{notify_text}"
 
 
 def _join_roles(roles: Sequence[str]) -> str:
@@ -263,9 +263,10 @@ def _join_roles(roles: Sequence[str]) -> str:
 
 
 def _format_trigger(trigger: Trigger) -> str:
+    """Format a trigger. Keep the wording in sync with `measures.PRINTED_TRIGGER_RE`, which parses it on import."""
     thresholds: Mapping[str, Any] = {
         "above {}": trigger.above,
-        "{} % more than usual": trigger.above_usual_percent,
+        "{}% above baseline": trigger.above_usual_percent,
         "for {} minutes": trigger.for_minutes,
         "in {} minutes": trigger.within_minutes,
     }
@@ -289,7 +290,7 @@ def _format_contact(contact: Contact) -> str:
 
 def _format_link(link: Link) -> str:
     if link.playbook:
-        return f"{link.title}: the playbook `{link.playbook}`"
+        return f"{link.title}: playbook `{link.playbook}`"
     return f"[{link.title}]({link.url})" if link.url else link.title
 
 
@@ -306,6 +307,6 @@ def _format_checklist_item(item: ChecklistItem) -> str:
     due = f"within {minutes} minutes" if minutes else ""
     due = f"within {minutes // 60} hours" if minutes > 60 and minutes % 60 == 0 else due
     due = due or (f"within {item.due_business_days} business days" if item.due_business_days else "")
-    automation_note = f"not where the portal itself has done “{item.proven_by}”" if item.proven_by else ""
+    automation_note = f"skip if step “{item.proven_by}” succeeded in the portal" if item.proven_by else ""
     details = ", ".join(filter(None, (item.role and format_role(item.role), due, automation_note)))
     return f"{item.text} ({details})" if details else item.text

@@ -115,7 +115,7 @@ def _build_list_entry(item: ListItem) -> ListEntry:
     text = " ".join(line.text for line in item.lines)
     has_checkbox = bool(CHECKBOX_RE.match(text))
     return ListEntry(
-        parse_spans(CHECKBOX_RE.sub("", text, count=1)),
-        has_checkbox,
-        tuple(_build_element(block) for block in item.blocks),
+        runs=parse_spans(CHECKBOX_RE.sub("", text, count=1)),
+        box=has_checkbox,
+        parts=tuple(_build_element(block) for block in item.blocks),
     )

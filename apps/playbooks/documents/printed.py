@@ -29,13 +29,12 @@ def parse_embedded_playbook(lines: tuple[str, ...], report: LineReport) -> tuple
         return None
     first_line = text.count("\n", 0, match.start()) + 1
     try:
+        # Pad with blank lines so that parse errors report the document's line numbers.
         definition = parse("\n" * first_line + match[2])
     except InvalidPlaybookError as error:
-        raise UnreadableDocumentError(
-            f"The playbook at the end of this document was damaged: {error.problems[0]}"
-        ) from error
+        raise UnreadableDocumentError(f"The embedded playbook YAML is invalid: {error.problems[0]}") from error
     last_line = first_line + match[0].count("\n")
-    report.mark_understood("The playbook itself, exactly as it was.", *range(first_line, last_line + 1))
+    report.mark_understood("Playbook YAML, imported unchanged.", *range(first_line, last_line + 1))
     return definition, _report_edits(lines, definition, text, report)
 
 
@@ -52,8 +51,8 @@ def parse_yaml_playbook(lines: tuple[str, ...], report: LineReport) -> Definitio
     try:
         definition = parse(text)
     except InvalidPlaybookError as error:
-        raise UnreadableDocumentError(f"This is a playbook in YAML, not ready yet: {error.problems[0]}") from error
-    report.mark_understood("The playbook itself, exactly as it was.", *range(1, len(lines) + 1))
+        raise UnreadableDocumentError(f"Invalid playbook YAML: {error.problems[0]}") from error
+    report.mark_understood("Playbook YAML, imported unchanged.", *range(1, len(lines) + 1))
     return definition
 
 
@@ -77,14 +76,15 @@ def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, rep
     }
     for line_number, line in enumerate(lines, start=1):
         if line.strip() in expected_lines:
-            report.mark_understood("Printed from the playbook at the end.", line_number)
+            report.mark_understood("Generated from the embedded YAML.", line_number)
         else:
             report.mark_needs_decision(
-                "Changed since it was printed. The playbook at the end counts: change it there.", line_number
+                "This line differs from the text generated from the embedded YAML and was ignored. Make "
+                "changes in the YAML.",
+                line_number,
             )
     return tuple(
-        f"Step {position}, “{step.name}”, is gone from the paper. "
-        "The playbook at the end counts: it still has the step."
+        f"Step {position}, “{step.name}”, is missing from the text but was imported from the embedded YAML."
         for position, step in enumerate(definition.steps, start=1)
         if not any(f"**{step.name}**" in line for line in lines)
     )

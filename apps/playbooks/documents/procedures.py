@@ -55,6 +55,7 @@ STEP_CAPABLE_TOPICS = frozenset(
 )  # steps if they contain commands
 
 MAX_BLOCKS_PER_STEP = 3
+END_OF_DOCUMENT = 1 << 30  # a line number beyond any document
 
 
 # Topics that override the parent section's topic. Any other topic in a subsection is ignored.
@@ -90,7 +91,7 @@ class Section:
 def build_section_tree(blocks: Sequence[Block], collapsed_ranges: Sequence[tuple[int, int]] = ()) -> Section:
     """Build the section tree and assign topics. A collapsed section ends with its `<details>` element."""
     root = Section()
-    path: list[tuple[int, int, Section]] = [(0, 1 << 30, root)]  # level, last line, section
+    path: list[tuple[int, int, Section]] = [(0, END_OF_DOCUMENT, root)]  # level, last line, section
     for block in blocks:
         while path[-1][1] < block.first_line or (block.kind is BlockKind.HEADING and path[-1][0] >= block.level):
             path.pop()
@@ -100,8 +101,10 @@ def build_section_tree(blocks: Sequence[Block], collapsed_ranges: Sequence[tuple
             continue
         section = Section(block)
         parent.sections.append(section)
+        # `<summary>` elements were converted to level 6 headings during preprocessing.
         last_line = next(
-            (end for begin, end in collapsed_ranges if begin <= block.first_line <= end and block.level == 6), 1 << 30
+            (end for begin, end in collapsed_ranges if begin <= block.first_line <= end and block.level == 6),
+            END_OF_DOCUMENT,
         )
         path.append((block.level, last_line, section))
     title_section = root.sections[0] if len(root.sections) == 1 else None  # a lone title sets no topic
@@ -204,6 +207,7 @@ def find_procedures(root: Section) -> list[Section]:
 
 
 def _split_into_procedures(section: Section) -> list[Section]:
+    """Return the procedures in a section: its subsections if they are independent, otherwise the section itself."""
     forward_ids = {id(subsection) for subsection in list_forward_subsections(section)}
     actionable = [
         subsection for subsection in list_actionable_subsections(section) if id(subsection) not in forward_ids

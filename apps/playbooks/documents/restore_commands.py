@@ -130,26 +130,29 @@ def _parse(line: str) -> Iterator[Command]:
         yield command
 
 
-def _program(word: str) -> str:
+def _executable_name(word: str) -> str:
     return re.split(r"[/\\]", word)[-1].lower().removesuffix(".exe")
 
 
 def _restores(argv: Sequence[str], has_input: bool, depth: int) -> bool:
     """Try each word as the program, so that the options of wrappers need not be known."""
     for index, word in enumerate(argv):
-        program = _program(word)
-        if program in DUMP_TOOLS or (program in READERS | FILE_TOOLS and index <= (argv[0] == "sudo")):
+        program = _executable_name(word)
+        is_executable_position = index == 0 or (index == 1 and argv[0] == "sudo")
+        if program in DUMP_TOOLS or (program in READERS | FILE_TOOLS and is_executable_position):
             return False
         if _program_restores(program, argv[index + 1 : index + 1 + MAX_ARGUMENTS], has_input):
             return True
         if program in RESTORE_TOOLS:
             return False
+        # A quoted argument may itself be a script, as in `sh -c '...'`.
         if index and " " in word and is_restore_command(word, has_input=has_input, depth=depth + 1):
             return True
     return False
 
 
 def _program_restores(program: str, arguments: Sequence[str], has_input: bool) -> bool:
+    """Return whether running `program` with these arguments restores a database."""
     if program not in KNOWN_PROGRAMS:
         return bool(RESTORE_SCRIPT.fullmatch(program)) and DRY_RUN_OPTIONS.isdisjoint(arguments)
     options = {argument.partition("=")[0] for argument in arguments}
@@ -169,11 +172,12 @@ def _program_restores(program: str, arguments: Sequence[str], has_input: bool) -
 
 
 def _only_reads(argv: Sequence[str]) -> bool:
-    if _program(argv[0]) in (READERS | COMPRESSORS) - {"echo", "printf"}:  # echo may feed a client
+    """Return whether a simple command is known to leave the database unchanged."""
+    if _executable_name(argv[0]) in (READERS | COMPRESSORS) - {"echo", "printf"}:  # echo may feed a client
         return True
     is_wrapped = argv[0] in {"sudo", "ssh"} or "=" in argv[0] or "exec" in argv
     for index, word in enumerate(argv if is_wrapped else argv[:1]):
-        program = _program(word)
+        program = _executable_name(word)
         if program in DUMP_TOOLS | FILE_TOOLS:
             return program in DUMP_TOOLS
         if program in RESTORE_TOOLS:

@@ -37,18 +37,21 @@ class DocumentSource:
 def read_source(data: bytes) -> DocumentSource:
     """Return the cleaned lines of a document. The only exception raised is `UnreadableDocumentError`."""
     if len(data) > MAX_DOCUMENT_BYTES:
-        raise UnreadableDocumentError("A document has at most 256 KB. Split it, or leave pictures out.")
+        raise UnreadableDocumentError(
+            "The document exceeds the 256 KB limit. Split the document or remove embedded images."
+        )
     text = UNICODE_SPACE_RE.sub(" ", _decode(data).replace("\r\n", "\n").replace("\r", "\n"))
     text = text.replace("\x0c", " ").replace("\x0b", " ")
     if not text.strip():
         raise UnreadableDocumentError("The document is empty.")
     if "\x00" in text or len(CONTROL_CHARACTER_RE.findall(text)) * 100 > len(text):  # tolerate stray control characters
-        raise UnreadableDocumentError("This is not a text. Save the document as Markdown or plain text first.")
+        raise UnreadableDocumentError("Unsupported file type. Save the document as Markdown or plain text.")
     repaired = INVISIBLE_CHARACTER_RE.sub("", repair_mojibake(text))
     original_lines, repaired_lines = text.split("\n"), repaired.split("\n")
     if len(repaired_lines) > MAX_LINES:
         raise UnreadableDocumentError(
-            f"The document has {len(repaired_lines)} lines; {MAX_LINES} are allowed. Split it."
+            f"The document has {len(repaired_lines)} lines, which exceeds the limit of {MAX_LINES}. Split it "
+            "into smaller files."
         )
     pairs = enumerate(zip(original_lines, repaired_lines, strict=True), start=1)  # repair keeps the line count
     return DocumentSource(

@@ -64,7 +64,7 @@ def assess(text: str) -> Assessment:
     # Comments explain commands that cannot be judged, but do not make a dump or a listing destructive.
     comments = [line for line in commands if line.lstrip().startswith("#")] if statements else []
     sentences = [
-        INLINE_CODE_RE.sub(_unless_read_only, line) for line in prose + comments if not NEGATION_RE.search(line)
+        INLINE_CODE_RE.sub(_strip_read_only_code, line) for line in prose + comments if not NEGATION_RE.search(line)
     ]
     unconditional = [line for line in sentences if not CONDITIONAL_RE.search(line)]
     restores = (
@@ -80,6 +80,7 @@ def assess(text: str) -> Assessment:
 
 
 def _commands_in_block(body: str, *, language: str, intro: str) -> list[str]:
+    """Return the command lines of a code block, without sample output."""
     lines = logical_lines(body)
     if any(line.lstrip().startswith("$ ") for line in lines):  # a terminal session: the other lines are output
         return [line for line in lines if PROMPT.match(line) or is_restore_command(line)]
@@ -100,7 +101,7 @@ def _commands_in_prose(line: str) -> Iterator[str]:
         yield line
 
 
-def _unless_read_only(span: re.Match[str]) -> str:
+def _strip_read_only_code(span: re.Match[str]) -> str:
     return "" if " " in span[1] and is_read_only(span[1]) else span[0]
 
 

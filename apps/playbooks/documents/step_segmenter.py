@@ -54,7 +54,9 @@ class StepSegmenter:
         self.instruction_groups = len(
             {block.group or block.first_line for block in section.blocks if is_instruction(block)}
         )
-        self.open_step = ""  # how the open step started: told, lead, case, entry or code
+        # How the current step started: "heading_text" (“Step 1” or “Verify” in a paragraph), "lead" (a lead-in above
+        # code), "case" (a condition), "entry" (a list item or row) or "code". Empty if no step is open.
+        self.open_step = ""
         self.current_category: BlockCategory | None = None
         self.previous_block: Block | None = None
 
@@ -87,7 +89,9 @@ class StepSegmenter:
 
     def _classify_instruction(self, block: Block) -> tuple[BlockCategory, str]:
         if self.open_step and (
-            self.open_step in ("told", "case") or PROHIBITION_RE.match(block.text) or ALTERNATIVE_RE.match(block.text)
+            self.open_step in ("heading_text", "case")
+            or PROHIBITION_RE.match(block.text)
+            or ALTERNATIVE_RE.match(block.text)
         ):
             return BlockCategory.PART, ""
         if block.kind is BlockKind.CODE and not block.ordered and self.open_step == "lead":
@@ -102,16 +106,14 @@ class StepSegmenter:
         introduces = is_lead_in(block)
         precedes_non_text = next_block is not None and next_block.kind is not BlockKind.TEXT
         if STEP_PREFIX_RE.match(get_plain_first_line(block.text)):
-            self.open_step, self.current_category = "told", None
+            self.open_step, self.current_category = "heading_text", None
             return BlockCategory.STEP, ""
         bold_label = BOLD_LABEL_RE.match(block.text)
-        topic = (
-            detect_topic(bold_label[1])
-            if bold_label
-            else detect_topic(block.text)
-            if introduces and precedes_non_text
-            else None
-        )
+        topic = None
+        if bold_label:
+            topic = detect_topic(bold_label[1])
+        elif introduces and precedes_non_text:
+            topic = detect_topic(block.text)
         category = TOPIC_CATEGORIES.get(topic) if topic else None
         if bold_label and category and not introduces and topic is not Topic.BACKGROUND:
             return category, ""  # one line: “**When to use**: …”
@@ -122,7 +124,7 @@ class StepSegmenter:
             return (BlockCategory.BACKGROUND if topic is Topic.BACKGROUND else BlockCategory.HEADING), ""
         self.current_category = None
         if topic is Topic.PROOF and next_block is not None and not is_instruction(next_block):
-            self.open_step = "told"
+            self.open_step = "heading_text"
             return BlockCategory.STEP, ""
         if (
             precedes_non_text

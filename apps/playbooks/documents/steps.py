@@ -91,7 +91,7 @@ def _strip_leading_name(name: str, text: str) -> str:
     """Remove the first line if it repeats the step name and more text follows."""
     opening, remainder = text.partition("\n\n")[0], ""
     if "\n" in opening and not re.match(r"\s*(?:[-*+]|\d+[.)])\s", opening.split("\n")[1]):
-        opening, remainder = opening, text[len(opening) :]
+        remainder = text[len(opening) :]  # the first paragraph wraps over several lines
     else:
         opening, _, remainder = text.partition("\n")
     text = remainder.strip("\n") if remainder.strip() and "`" not in opening and _clean_title(opening) == name else text
@@ -152,14 +152,15 @@ def derive_step_name(text: str) -> str:
     """Derive a step name from the first paragraph of `text`, or from its first command."""
     line = _get_first_paragraph(text)
     if not re.match(r"`{3,}|~{3,}", line):
-        return truncate_name(_clean_title(line)) or "Read this"
+        return truncate_name(_clean_title(line)) or "Review instructions"
     code = FENCED_CODE_RE.search(text)
     code_lines = [code_line.strip() for code_line in (code[2] if code else "").split("\n") if code_line.strip()]
     commands = [code_line for code_line in code_lines if not re.match(r"#|--\s|//|::|REM\b", code_line)]
-    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or ["Read this"])[0])
+    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or ["Review instructions"])[0])
     if any(ALTERNATIVE_COMMENT_RE.match(code_line) for code_line in code_lines):
-        return truncate_name(f"One of these ways: {first_command}")
+        return truncate_name(f"Choose one option: {first_command}")
     extra_count = sum(map(is_command, commands[1:]))
+    # Leave room for the “and N more commands” suffix.
     return truncate_name(first_command, MAX_NAME_LENGTH - 22) + (
         f" and {extra_count} more command{'s' if extra_count > 1 else ''}" if extra_count else ""
     )
@@ -240,7 +241,7 @@ def _build_manual_steps(name: str, text: str) -> list[Fields]:
         if assessment.restores:
             step["restores"] = True
         if assessment.loses_data:
-            step["losses"] = [escape_braces(f"What “{name}” deletes or overwrites.")]
+            step["losses"] = [escape_braces(f"Data deleted or overwritten by “{name}”.")]
         steps.append(step)
     return steps
 

@@ -50,13 +50,13 @@ def _iter_connected_choices(organisation_id: Any) -> Iterator[ChoiceGroup]:
     for role, heading in ROLES.items():
         choices = {
             f"use:{use}": offer.action.title
-            for use, offers in get_installed_catalogue().offers_by_use
+            for use, offers in get_installed_catalogue().actions_by_use
             for offer in offers
             if use.startswith(f"{role}.") and (role, offer.provider) in connected
         }
         choices |= {
             f"ask:{use}": f"Check: {provider_check.check.title}"
-            for use, checks in get_installed_catalogue().questions_by_use
+            for use, checks in get_installed_catalogue().checks_by_use
             for provider_check in checks
             if use.startswith(f"{role}.") and (role, provider_check.provider.slug) in connected
         }

@@ -107,7 +107,7 @@ def get_available_choices(organisation_id: Any, *, exclude_slug: str = "") -> Av
                 f"{provider_checks[0].check.title}"
             ),
         )
-        for use, provider_checks in get_installed_catalogue().questions_by_use
+        for use, provider_checks in get_installed_catalogue().checks_by_use
     ]
     playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
     return AvailableChoices(list(get_role_names(organisation_id).items()), list(playbooks), checks)

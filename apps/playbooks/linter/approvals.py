@@ -89,7 +89,7 @@ def check_roles_exist(definition: Definition, catalogue: Catalogue) -> Iterator[
 
 def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if there are too few approvers, including when the incident commander is the requester."""
-    holders = catalogue.around.holders
+    holders = catalogue.context.holders
     if holders is None:
         return
     reported: set[str] = set()
@@ -116,7 +116,7 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
 
 def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a required approver role lacks the permission needed in production, such as for a restore."""
-    role_permissions = catalogue.around.rights
+    role_permissions = catalogue.context.rights
     if role_permissions is None:
         return
     for path, rule in iter_approval_rules(definition):
@@ -155,7 +155,7 @@ def _depends_on_proposer(holders: RoleHolders, candidates: Sequence[Sequence[str
 
 def check_notified_roles_have_holders(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if no one holds the roles of an escalation level or the roles notified afterwards."""
-    holders = catalogue.around.holders
+    holders = catalogue.context.holders
     if holders is None:
         return
     for path, rule in iter_approval_rules(definition):
@@ -171,7 +171,7 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
 
 def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn unless each reviewer role can be filled by a different person."""
-    holders = catalogue.around.holders
+    holders = catalogue.context.holders
     roles = [role for role in definition.reviewers if holders and role in holders]
     if holders is None or not roles:
         return

@@ -26,10 +26,10 @@ def iter_checks(definition: Definition) -> Iterator[tuple[str, str, Check]]:
 
 def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report provider checks that no provider in that role implements."""
-    known_uses = {use for use, _ in catalogue.questions_by_use}
+    known_uses = {use for use, _ in catalogue.checks_by_use}
     for path, subject, check in iter_checks(definition):
         use, role = check.use, check.role
-        if not use or use in known_uses or not (known_uses or catalogue.offers_by_use):
+        if not use or use in known_uses or not (known_uses or catalogue.actions_by_use):
             continue
         role_checks = sorted(known_use for known_use in known_uses if known_use.startswith(f"{role}."))
         advice = (
@@ -56,7 +56,7 @@ def check_row_count_position(definition: Definition, catalogue: Catalogue) -> It
     """Report row count checks that are not after a change in the run. The baseline is taken before the first change."""
     row_count_uses = {
         use
-        for use, provider_checks in catalogue.questions_by_use
+        for use, provider_checks in catalogue.checks_by_use
         if any(provider_check.check.counts for provider_check in provider_checks)
     }
     change_indexes = [index for index, step in enumerate(definition.steps) if not isinstance(step, CheckStep)]

@@ -70,7 +70,7 @@ def _needs_backup(step: Step, catalogue: Catalogue) -> bool:
     if not isinstance(step, ActionStep):
         return is_data_restore(step, catalogue)
     offers = [offer for offer in catalogue.get_actions(step.use) if offer.action.risk is Risk.DESTRUCTIVE]
-    lacks_preview = is_data_restore(step, catalogue) and not all(offer.tells_loss for offer in offers)
+    lacks_preview = is_data_restore(step, catalogue) and not all(offer.reports_loss for offer in offers)
     return lacks_preview or any(offer.action.reversibility is Reversibility.NEVER for offer in offers)
 
 

@@ -55,7 +55,7 @@ def _iter_verification_texts(definition: Definition, after_index: int) -> Iterat
 
 def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a fallback or linked playbook is missing or unpublished, or the playbook falls back to itself."""
-    playbooks = catalogue.around.playbooks
+    playbooks = catalogue.context.playbooks
     for path, slug in _iter_playbook_references(definition):
         if slug == definition.slug:
             message = "When this playbook has failed, it sends people to itself."
@@ -100,5 +100,5 @@ def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str
 
 def check_review_and_drill_due(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a published playbook is overdue for the review or drill that it declares."""
-    for field, sentence in catalogue.around.stale:
+    for field, sentence in catalogue.context.stale:
         yield warning("stale", field, sentence, "Read it, and say that it is still right or correct it.")

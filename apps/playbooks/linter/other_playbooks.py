@@ -36,7 +36,7 @@ PREPARATION_VERB_RE = re.compile(r"(?:schedule|plan|invite|prepare|read|link|fol
 def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Definition]:
     """Yield the other published playbooks of the same kind whose services overlap with this one's."""
     services = set(definition.fits.services)
-    for slug, peer in (catalogue.around.playbooks or {}).items():
+    for slug, peer in (catalogue.context.playbooks or {}).items():
         if peer is None or slug == definition.slug or peer.kind is not definition.kind:
             continue
         if not services or not peer.fits.services or services.intersection(peer.fits.services):

@@ -78,7 +78,7 @@ def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Itera
     """Warn if a destructive step declares no loss for approvers to accept."""
     for position, step in enumerate_actions(definition):
         undeclared = [
-            offer.action for offer in catalogue.get_actions(step.use) if not (offer.action.lost or offer.tells_loss)
+            offer.action for offer in catalogue.get_actions(step.use) if not (offer.action.lost or offer.reports_loss)
         ]
         destructive = any(action.risk is Risk.DESTRUCTIVE for action in undeclared)
         if destructive and not step.losses and not definition.losses:

@@ -15,7 +15,7 @@ from apps.playbooks.matrix.matrix import is_subset, rules_conflict
 
 def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report a trigger whose source does not exist, or returns no number although a threshold is set."""
-    known_uses = {use for use, _ in catalogue.questions_by_use}
+    known_uses = {use for use, _ in catalogue.checks_by_use}
     for index, trigger in enumerate(definition.triggers):
         provider_checks = catalogue.get_checks(trigger.use)
         is_boolean = trigger.above is None and trigger.above_usual_percent is None  # pass or fail only
@@ -27,7 +27,7 @@ def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterat
             problem = "answers yes or no, and no number" if provider_checks else "is a check that no provider answers"
             numeric_uses = [
                 use
-                for use, candidates in catalogue.questions_by_use
+                for use, candidates in catalogue.checks_by_use
                 if any(candidate.check.is_metric for candidate in candidates)
             ]
             message = f"The signal cannot be read: {trigger.use} {problem}."
@@ -93,7 +93,7 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if two decision rules, here or in another playbook, give the same case different severities."""
-    peers = [peer for slug, peer in (catalogue.around.playbooks or {}).items() if peer and slug != definition.slug]
+    peers = [peer for slug, peer in (catalogue.context.playbooks or {}).items() if peer and slug != definition.slug]
     peer_rules = [(rule, f" of “{other.name}”") for other in peers for rule in other.decisions]
     for index, rule in enumerate(definition.decisions):
         candidates = [*((earlier_rule, "") for earlier_rule in definition.decisions[:index]), *peer_rules]
