@@ -107,9 +107,9 @@ class RollbacksConfig(AppConfig):
         next_step.register_resolution_blocker(hooks.describe_pending_cleanup)
         chart.register_marker(events.APPROVED.name, "Approved", external_label="Rollback approved")
         chart.register_marker(
-            events.RUN_STARTED.name, "Rollback sent", short_label="Sent", dotted=True, external_label="Going back"
+            events.RUN_STARTED.name, "Rollback sent", short_label="Sent", dotted=True, external_label="Rolling back"
         )
-        chart.register_marker(events.SUCCEEDED.name, "Done", external_label="Done")
+        chart.register_marker(events.SUCCEEDED.name, "Completed", external_label="Completed")
         register_picker(
             "fitting-playbooks",
             playbook_picker.get_picker_choices,

@@ -21,7 +21,7 @@ class Effect(TextChoices):
     """The effect of a step on the systems it targets, in display order."""
 
     CHANGED = "changed", "Changed, left in place"
-    PARTIAL = "partial", "Partly changed, left in place"
+    PARTIAL = "partial", "Partially changed, left in place"
     MANUAL = "manual", "Completed manually"
     UNKNOWN = "unknown", "Outcome unknown"
     UNDONE = "undone", "Changed, then reverted"
@@ -89,10 +89,11 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
     failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
     if failed is None or failed.kind != "action":
         return ""
-    if not any(
+    has_changes = any(
         change.effect == Effect.PARTIAL if change.position == failed.position else change.effect != Effect.UNCHANGED
         for change in changes
-    ):
+    )
+    if not has_changes:
         return ""
     description = f"Step {failed.position} failed: {failed.name}."
     attempts = [attempt for attempt in failed.attempts.all() if attempt.kind == "apply"]
@@ -100,7 +101,7 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
     if last is None or last.state != AttemptState.REJECTED:
         return description
     status = f" (HTTP {last.status})" if last.status else ""
-    return f"{description} {registry.get_provider(failed.provider).name} refused the request{status}."
+    return f"{description} {registry.get_provider(failed.provider).name} rejected the request{status}."
 
 
 def has_run(step: Step) -> bool:
@@ -109,6 +110,7 @@ def has_run(step: Step) -> bool:
 
 
 def _get_change(step: Step, planned: StepSpec) -> Change:
+    """Derive a step's effect from its state and attempts."""
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]

@@ -18,7 +18,7 @@ from apps.rollbacks.states import StepState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
 
-DOCUMENTATION_CHECKLIST_TITLE = "Write it down"
+DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
 
 
 def open_checklists(run: Rollback, phase: str) -> None:
@@ -70,11 +70,8 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
 def _build_review_item(run: Rollback, definition: Definition) -> dict[str, Any]:
     """Build the playbook review item. The owner is free text; if it matches a role name, that role is assigned."""
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
-    owner_note = f" Its owner: {definition.owner}." if definition.owner and role is None else ""
-    text = (
-        f"Review the playbook “{definition.name}”, revision {run.revision.number}: "
-        f"what was missing or wrong?{owner_note}"
-    )
+    owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""
+    text = f"Review revision {run.revision.number} of the playbook “{definition.name}” for gaps and errors.{owner_note}"
     # The review's due date is stored on the playbook.
     return {"text": text[:MAX_ITEM_LENGTH], "role": role.slug if role else ""}
 

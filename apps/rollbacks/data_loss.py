@@ -44,12 +44,14 @@ def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 
 def _is_incomplete(run_field: str) -> Exists:
+    """Return a condition that is true if a changing step of the run did not succeed or was undone."""
     steps = Step.objects.filter(rollback_id=OuterRef(run_field), kind__in=CHANGING_KINDS)
     steps = steps.exclude(role__in=sorted(MESSAGE_ROLES))
     return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
 
 
 def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
+    """Return the planned losses whose steps ran. Losses that only may have happened are marked as unconfirmed."""
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
@@ -69,6 +71,7 @@ def _losses_of_steps(steps: Sequence[Step], plan: PlanDocument) -> list[str]:
 
 
 def _is_main_step(entry: StepSpec) -> bool:
+    """Return True if the step replaces the release, is destructive, is manual or acts on the database."""
     replaces_release = entry.get("serves_traffic") or entry.get("changes_release")
     is_destructive = entry.get("risk") == Risk.DESTRUCTIVE
     return bool(replaces_release or is_destructive or entry["kind"] == "human" or entry.get("role") == "database")

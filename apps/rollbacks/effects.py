@@ -30,9 +30,9 @@ class InFlightRequest:
 
 @dataclass(frozen=True)
 class EffectSummary:
-    """The positions of a plan's steps, by what has become of them. Every step is in exactly one of the lists.
+    """The positions of a plan's steps, grouped by outcome. Every step is in exactly one group.
 
-    `unverified` names some of the applied ones again: they were accepted, but their effect has not been verified.
+    `unverified` is the subset of `applied` that was accepted by the provider but has not been verified.
     """
 
     applied: Sequence[int]
@@ -55,18 +55,18 @@ class EffectSummary:
         ]
         reconciling = [request.position for request in self.in_flight if not request.until]
         groups = (
-            ("sent, but not yet seen to work", self.unverified),
-            ("partly done", self.partly),
-            ("unclear", self.unclear),
-            ("being checked", reconciling),
+            ("sent, not yet verified", self.unverified),
+            ("partially completed", self.partly),
+            ("outcome unknown", self.unclear),
+            ("checking outcome", reconciling),
             ("skipped", self.skipped),
-            ("asked to undo, but not seen to be undone", self.undo_unseen),
+            ("undo requested, not yet verified", self.undo_unseen),
             ("undone", self.put_back),
-            ("not done", self.not_applied),
+            ("not completed", self.not_applied),
         )
         group_facts = [(label, _format_steps(positions), None) for label, positions in groups if positions]
         verified = [position for position in self.applied if position not in self.unverified]
-        return [("done", _format_steps(verified) if verified else "nothing", None), *group_facts, *running_facts]
+        return [("completed", _format_steps(verified) if verified else "none", None), *group_facts, *running_facts]
 
 
 GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", "not_applied")
@@ -125,6 +125,7 @@ def _get_deadline(attempt: Attempt) -> datetime | None:
 
 
 def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
+    """Return the `EffectSummary` group for a step that has no request in flight."""
     if step.state == "skipped":
         return "skipped"
     if step.compensated:
@@ -155,7 +156,10 @@ def describe_uninterruptible_step(step: Step, spec: StepSpec) -> str:
     if step.state != StepState.VERIFYING and not sent:
         return ""
     provider_name = registry.get_provider(spec["provider"]).name
-    return f"It runs at {provider_name} and cannot be stopped; pausing or cancelling waits for its end."
+    return (
+        f"This step is running at {provider_name} and cannot be interrupted. A pause or cancellation takes effect "
+        "after it finishes."
+    )
 
 
 def get_uninterruptible_notice(steps: Iterable[Step], plan: PlanDocument) -> str:
@@ -201,7 +205,7 @@ def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
 
 def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
     if attempt is None:
-        return {"state": "pending", "fact": part, "text": "nothing was sent for it"}
+        return {"state": "pending", "fact": part, "text": "no request sent"}
     state = (
         "passed"
         if attempt.state in APPLIED_STATES

@@ -5,49 +5,53 @@ from apps.timeline.event_kinds import register_event_kind
 RECOVERY_OPTION_CHOSEN = register_event_kind("way.chosen", "{actor} chose “{name}”{against}: {reason}")
 PROPOSED = register_event_kind("rollback.proposed", "{actor} proposed: {title}")
 REPLANNED = register_event_kind(
-    "rollback.planned_again", "{actor} updated the plan: {title}. Earlier votes were cleared."
+    "rollback.planned_again", "{actor} updated the plan: {title}. Previous approvals were cleared."
 )
 APPROVED = register_event_kind("rollback.approved", "Approved: {title}")
-AUTHORISED = register_event_kind("rollback.authorised", "Started without approval, by {rule}: {title}")
-LOSS_ACCEPTED = register_event_kind("rollback.loss_accepted", "{actor} accepted by name: {loss}")
+AUTHORISED = register_event_kind("rollback.authorised", "Started without approval under {rule}: {title}")
+LOSS_ACCEPTED = register_event_kind("rollback.loss_accepted", "{actor} accepted data loss: {loss}")
 REJECTED = register_event_kind("rollback.rejected", "{actor} rejected: {title}")
 EXPIRED = register_event_kind("rollback.expired", "Approval expired: {title}. Nothing was changed.")
 RUN_STARTED = register_event_kind("rollback.started", "Started: {title}", verbose=True)
-ROWS_COUNTED = register_event_kind("rollback.rows_counted", "Before the first change, for step {position}. {message}")
+ROWS_COUNTED = register_event_kind(
+    "rollback.rows_counted", "Baseline row counts recorded for step {position}. {message}"
+)
 ROWS_NOT_COUNTED = register_event_kind(
     "rollback.rows_not_counted",
-    "Rows could not be counted before the first change; somebody compares them by hand in step {position}. {message}",
+    "Could not record baseline row counts. Compare them manually in step {position}. {message}",
 )
 STEP_STARTED = register_event_kind("rollback.step_started", "Step {position} started: {name}", verbose=True)
 ATTEMPT_INTENDED = register_event_kind(
-    "rollback.attempt_intended", "Step {position}: asking {provider} ({name}), attempt {number}.", verbose=True
+    "rollback.attempt_intended",
+    "Step {position}: sending request to {provider} ({name}), attempt {number}.",
+    verbose=True,
 )
-STEP_REPORTED = register_event_kind("rollback.step_reported", "Step {position} reported: {message}", verbose=True)
+STEP_REPORTED = register_event_kind("rollback.step_reported", "Step {position} progress: {message}", verbose=True)
 ATTEMPT_ENDED = register_event_kind("rollback.attempt_ended", "Step {position}: {message}")
 STEP_ALREADY_SATISFIED = register_event_kind(
-    "rollback.step_already_so", "Step {position}: nothing needed to be sent. {message}"
+    "rollback.step_already_so", "Step {position}: no request needed. {message}"
 )
 STEP_ACCEPTED = register_event_kind(
-    "rollback.step_accepted", "Step {position}: accepted; checking whether it took effect.", verbose=True
+    "rollback.step_accepted", "Step {position}: request accepted, verifying.", verbose=True
 )
 STEP_OBSERVED = register_event_kind("rollback.step_seen", "Step {position}: {message}")
 HOLD_STARTED = register_event_kind(
-    "rollback.holding_begun", "Step {position} passes now, and must go on passing for {needed}: {name}"
+    "rollback.holding_begun", "Step {position} is passing and must keep passing for {needed}: {name}"
 )
 HOLD_INTERRUPTED = register_event_kind(
-    "rollback.holding_interrupted", "Step {position} passed for {held}, then failed; the time starts again. {message}"
+    "rollback.holding_interrupted", "Step {position} failed after passing for {held}. The timer was reset. {message}"
 )
-STEP_SUCCEEDED = register_event_kind("rollback.step_succeeded", "Step {position} is done: {name}. {message}")
+STEP_SUCCEEDED = register_event_kind("rollback.step_succeeded", "Step {position} completed: {name}. {message}")
 STEP_FAILED = register_event_kind("rollback.step_failed", "Step {position} failed: {name}. {message}")
 STEP_CONTINUED = register_event_kind(
-    "rollback.step_passed_over", "Step {position} failed and the plan continues: {name}. {message}"
+    "rollback.step_passed_over", "Step {position} failed, continuing as planned: {name}. {message}"
 )
 NEEDS_OPERATOR = register_event_kind("rollback.person_needed", "Action needed: {title}. {reason}")
 OPERATORS_NOTIFIED = register_event_kind(
-    "rollback.people_called", "{people} were told by {ways}: {title} needs a decision.", verbose=True
+    "rollback.people_called", "Notified {people} via {ways}: {title} needs a decision.", verbose=True
 )
 NO_OPERATOR_NOTIFIED = register_event_kind(
-    "rollback.nobody_called", "Nobody was told that {title} needs a decision. {because}"
+    "rollback.nobody_called", "No one was notified that {title} needs a decision. {because}"
 )
 BLOCKED_BY_FREEZE = register_event_kind("rollback.held_by_freeze", "Waiting for a freeze to be lifted: {title}")
 BLOCKED_BY_SHARED_FREEZE = register_event_kind("rollback.held_by_reach", "Waiting: {title}. {reason}")
@@ -56,67 +60,69 @@ STAGE_OBSERVED = register_event_kind("rollback.proof_seen", "{stage}: {name}. {m
 STAGE_PASSED = register_event_kind("rollback.proof_passed", "Follow-up checks passed ({stage}): {title}.{message}")
 STAGE_FAILED = register_event_kind("rollback.proof_failed", "Follow-up checks failed ({stage}): {title}. {message}")
 STAGE_UNKNOWN = register_event_kind(
-    "rollback.proof_unknown", "Follow-up checks could not tell ({stage}): {title}. {message}"
+    "rollback.proof_unknown", "Follow-up checks were inconclusive ({stage}): {title}. {message}"
 )
 STAGE_SUPERSEDED = register_event_kind(
     "rollback.proof_superseded",
-    "Follow-up checks ended early ({stage}): another run has changed the service since. {title}.{message}",
+    "Follow-up checks stopped ({stage}) because another run changed the service: {title}.{message}",
 )
-DRIFTED = register_event_kind(
-    "rollback.drifted", "Somebody has changed again what step {position} changed: {title}. {message}"
-)
+DRIFTED = register_event_kind("rollback.drifted", "Drift detected for step {position}: {title}. {message}")
 FAILED = register_event_kind("rollback.failed", "Failed: {title}. {reason}")
-PAUSE_REQUESTED = register_event_kind("rollback.pause_asked", "{actor} asked to pause before the next step: {reason}")
+PAUSE_REQUESTED = register_event_kind(
+    "rollback.pause_asked", "{actor} requested a pause before the next step: {reason}"
+)
 PAUSED = register_event_kind("rollback.paused", "Paused: {title}. {reason}")
 RESUME_REQUESTED = register_event_kind(
-    "rollback.resumption_asked", "{actor} asked one more person to approve that it continues: {reason}"
+    "rollback.resumption_asked", "{actor} requested approval to resume the run: {reason}"
 )
 RESUMED = register_event_kind("rollback.resumed", "{actor} resumed: {title}. {reason}")
 CANCEL_REQUESTED = register_event_kind("rollback.cancellation_asked", "{actor} cancelled: {title}. {reason}")
 CANCELLED = register_event_kind("rollback.cancelled", "Cancelled: {title}. {summary}")
-RETRY_REQUESTED = register_event_kind("rollback.retry_asked", "{actor} asked to try step {position} again: {reason}")
+RETRY_REQUESTED = register_event_kind("rollback.retry_asked", "{actor} requested a retry of step {position}: {reason}")
 CREDENTIALS_ACCEPTED = register_event_kind(
     "rollback.credentials_accepted",
-    "{actor} let step {position} continue with the new credentials of “{name}”: {reason}",
+    "{actor} accepted the new credentials for “{name}” in step {position}: {reason}",
 )
 RESEND_REQUESTED = register_event_kind(
-    "rollback.repeat_asked", "{actor} asked to resend step {position}, which may run twice: {reason}"
+    "rollback.repeat_asked", "{actor} requested a resend of step {position}, which may apply the change twice: {reason}"
 )
 RESEND_APPROVED = register_event_kind(
-    "rollback.repeat_agreed", "Step {position} is sent again, as two people approved. {reason}"
+    "rollback.repeat_agreed", "Resending step {position} with two-person approval. {reason}"
 )
-SKIP_REQUESTED = register_event_kind("rollback.skip_asked", "{actor} asked to skip step {position}: {reason}")
+SKIP_REQUESTED = register_event_kind("rollback.skip_asked", "{actor} requested to skip step {position}: {reason}")
 SKIPPED = register_event_kind("rollback.step_skipped", "Step {position} was skipped: {name}. {reason}")
 ADOPTION_REQUESTED = register_event_kind(
-    "rollback.adoption_asked", "{actor} asked to mark step {position} as done: {reason}"
+    "rollback.adoption_asked", "{actor} requested to mark step {position} as done: {reason}"
 )
 ADOPTED = register_event_kind(
-    "rollback.step_adopted", "Step {position} was marked as done, not verified: {name}. {reason}"
+    "rollback.step_adopted", "Step {position} was marked as done without verification: {name}. {reason}"
 )
 MANUAL_STEP_COMPLETED = register_event_kind(
-    "rollback.step_done_by_person", "{actor} did step {position}: {name}. {reason}"
+    "rollback.step_done_by_person", "{actor} completed step {position} manually: {name}. {reason}"
 )
-STEP_APPROVAL_REQUESTED = register_event_kind("rollback.agreement_asked", "Step {position} waits for approval: {name}")
+STEP_APPROVAL_REQUESTED = register_event_kind(
+    "rollback.agreement_asked", "Step {position} is waiting for approval: {name}"
+)
 STEP_APPROVED = register_event_kind("rollback.step_agreed", "Step {position} was approved: {name}")
-STEP_NOT_APPROVED = register_event_kind("rollback.step_refused", "The run stopped before this step: {reason}")
+STEP_NOT_APPROVED = register_event_kind("rollback.step_refused", "Run stopped: {reason}")
 STEP_APPROVAL_REQUESTED_AGAIN = register_event_kind(
     "rollback.people_asked_again", "{actor} requested approval of step {position} again: {reason}"
 )
 UNDO_REQUESTED = register_event_kind(
     "rollback.putting_back_asked", "{actor} chose to undo the completed steps: {reason}"
 )
-COMPENSATING = register_event_kind("rollback.compensation_started", "Undoing completed steps, last first: {title}")
+COMPENSATING = register_event_kind("rollback.compensation_started", "Undoing completed steps in reverse order: {title}")
 UNDO_ACCEPTED = register_event_kind(
     "rollback.undo_accepted",
-    "Step {position}: the request to undo it was accepted. Checking that it shows.",
+    "Step {position}: undo request accepted, verifying.",
     verbose=True,
 )
 COMPENSATED = register_event_kind("rollback.step_put_back", "Step {position} was undone: {name}. {message}")
 
-QUEUED = register_event_kind("rollback.queued", "{title} is approved. It begins when {ahead} has ended.")
-DEQUEUED = register_event_kind("rollback.taken_up", "{title} has waited for its turn and begins.", verbose=True)
+QUEUED = register_event_kind("rollback.queued", "Approved and queued behind {ahead}: {title}")
+DEQUEUED = register_event_kind("rollback.taken_up", "Starting queued run: {title}", verbose=True)
 SUPERSEDED = register_event_kind(
-    "rollback.superseded", "{title} ends early, because {next} begins. Its changes were made. {seen}"
+    "rollback.superseded", "Superseded by {next}: {title}. Changes were already applied. {seen}"
 )
 
 TERMINAL_EVENTS = (

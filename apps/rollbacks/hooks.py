@@ -50,12 +50,12 @@ SELECT reworded(plan.canonical, words.everywhere || words.alone) <> plan.canonic
  WHERE plan.id = %s AND person.id = %s
 """
 FREEZE_MESSAGES = {
-    "awaiting_approval": "It can be approved meanwhile, and then waits.",
-    "queued": "It is approved and has not begun.",
-    "running": "It waits before its next request.",
-    "paused": "It is paused. Somebody must resume it.",
-    "cancelling": "It is being cancelled, which sends nothing new.",
-    "needs_operator": "It has stopped and needs a decision.",
+    "awaiting_approval": "Can be approved, but will not start until the freeze is lifted.",
+    "queued": "Approved, not started.",
+    "running": "Blocked before the next request.",
+    "paused": "Paused. Must be resumed manually.",
+    "cancelling": "Cancelling. No new requests will be sent.",
+    "needs_operator": "Stopped and waiting for a decision.",
 }
 
 
@@ -96,8 +96,8 @@ def check_forward_fix_in_progress(service: Service, environment: Environment, ve
     if run is None or run.approved_at is None:
         return []
     return [
-        f"{run.reference} brings a fix into {environment} since {run.approved_at:%Y-%m-%d %H:%M} UTC "
-        f"({run.revision.playbook.name}). Other releases go out again when it has ended."
+        f"{run.reference} has been deploying a fix to {environment} since {run.approved_at:%Y-%m-%d %H:%M} "
+        f"UTC ({run.revision.playbook.name}). Other releases are blocked until the run ends."
     ]
 
 
@@ -112,16 +112,16 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     if rollback.state in ACTIVE_STATES and (approval_step := _get_step_approval_prompt(rollback, person)):
         return approval_step
     if rollback.state == "needs_operator":
-        return NextStep("Action needed", rollback.reason, "needs_operator", "rollback", url, "Review the step")
+        return NextStep("Action needed", rollback.reason, "needs_operator", "rollback", url, "Review step")
     if rollback.state in ACTIVE_STATES:
         state_label = rollback.get_state_display()
         return NextStep(
             state_label,
-            f"{rollback.question.title} is under way.",
+            f"In progress: {rollback.question.title}.",
             rollback.state,
             "rollback",
             url,
-            "Watch the rollback",
+            "View rollback",
         )
     if rollback.state == "failed" and not incident.resolved_at:
         return _get_failure_prompt(rollback, person, url)
@@ -129,7 +129,7 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
     if failed_stage and not (
         incident.resolved_at and failed_stage.finished_at and incident.resolved_at > failed_stage.finished_at
     ):
-        return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "See the checks")
+        return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "View checks")
     return None
 
 
@@ -146,14 +146,14 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
         None,
     )
     approval_request = votable_request or approval_requests[0]
-    approver_phrase = "you have" if votable_request else f"{permissions.format_needed_roles(approval_request)} has"
+    approver_phrase = "you" if votable_request else f"{permissions.format_needed_roles(approval_request)}"
     return NextStep(
         "Waiting for your approval" if votable_request else "Waiting for approval",
-        f"{approval_request.title}. {rollback.reference} goes on once {approver_phrase} approved.",
+        f"{approval_request.title}. {rollback.reference} needs approval from {approver_phrase} to continue.",
         "awaiting_approval",
         "rollback",
         approval_request.url,
-        "Read and decide" if votable_request else "See what is asked",
+        "Review request" if votable_request else "View request",
         until=approval_request.current_deadline,
     )
 
@@ -163,8 +163,8 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
     fallback = None
     if person and may_propose(person, rollback.environment):
         fallback = find_fallback(rollback, load_plan(rollback), rollback.steps.all())
-    url, action = (fallback.url, f"Propose {fallback.name}") if fallback else (url, "See what was done")
-    return NextStep("The rollback failed", rollback.reason, "failed", "rollback", url, action)
+    url, action = (fallback.url, f"Propose {fallback.name}") if fallback else (url, "View run")
+    return NextStep("Rollback failed", rollback.reason, "failed", "rollback", url, action)
 
 
 def describe_pending_cleanup(incident: Incident) -> str:
@@ -173,8 +173,9 @@ def describe_pending_cleanup(incident: Incident) -> str:
         steps = list(run.steps.prefetch_related("attempts"))
         if active_toggles := list_active_toggles(run, load_plan(run), steps):
             return (
-                f"“{active_toggles[0].name}” is still on. Nothing was changed. {run.reference} turns it off in step "
-                f"{active_toggles[0].off_position}: let it end or cancel it, then resolve."
+                f"“{active_toggles[0].name}” is still enabled. Nothing was changed. {run.reference} disables "
+                f"it in step {active_toggles[0].off_position}. Wait for the run to finish or cancel it, then "
+                "resolve the incident."
             )
     return ""
 
@@ -185,7 +186,7 @@ def list_due_playbook_reviews(organisation_id: UUID) -> list[DueItem]:
     rows = library.with_definitions(library.get_available(organisation_id).filter(review_due_at__lte=cutoff))
     return [
         DueItem(
-            f"Read the playbook “{playbook.name}” again",
+            f"Review the playbook “{playbook.name}”",
             playbook.review_due_at,
             definition.owner,
             reverse("playbooks:playbook", args=[playbook.slug]),
@@ -196,25 +197,27 @@ def list_due_playbook_reviews(organisation_id: UUID) -> list[DueItem]:
 
 
 def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
+    """Return the next step for a run that is waiting for approval to start."""
     approval_request = rollback.question
     prefetch_related_objects([approval_request], "seats", "votes")
     until = approval_request.current_deadline
     if approval_request.state == "open" and self_approval.needs_no_approvers(approval_request):
         return NextStep(
             "Ready to start",
-            f"Nobody else has to approve. {approval_request.requester.name} made the plan.",
+            f"No other approvals are required. Proposed by {approval_request.requester.name}.",
             "awaiting_approval",
             "rollback",
             url,
-            "Read it and start",
+            "Review and start",
             "undo-2",
             until=until,
         )
     approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
     summary = (
-        f"{approval_count} of {len(approval_request.seats.all())} approvals. {approval_request.requester.name} asked."
+        f"{approval_count} of {len(approval_request.seats.all())} approvals. Requested by "
+        f"{approval_request.requester.name}."
     )
-    summary += " The vote is overdue, and still counts." if approval_request.is_overdue else ""
+    summary += " The request is overdue but can still be approved." if approval_request.is_overdue else ""
     short_title = build_run_title(rollback, load_plan(rollback)).short
     permission = permissions.may_vote(person, approval_request, now=timezone.now()) if person else None
     if permission:
@@ -234,7 +237,7 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
         "awaiting_approval",
         "rollback",
         url,
-        f"See the {short_title}",
+        f"View {short_title}",
         until=until,
     )
 
@@ -252,11 +255,11 @@ def get_outlook(incident: Incident) -> RecoveryForecast | None:
     if rollback.approved_at:
         marks = ({"at": rollback.approved_at, "label": "approved"},)
     else:
-        marks = ({"at": rollback.proposed_at, "label": "asked"},)
+        marks = ({"at": rollback.proposed_at, "label": "requested"},)
     sentence = ""
     if rollback.state == "awaiting_approval":
         sentence = (
-            f"If approved now, it usually takes {max(1, round(estimate_duration(steps).total_seconds() / 60))} min."
+            f"Estimated duration if approved now: {max(1, round(estimate_duration(steps).total_seconds() / 60))} min."
         )
     return RecoveryForecast(recovery_at, get_recovery_target_at(rollback), marks, sentence)
 
@@ -288,15 +291,14 @@ def get_erasure_blocker(person: Person) -> str:
         if run.requester_id == person.pk:
             involvement = "proposed it"
         elif run.question.votes.filter(person=person, withdrawn_at=None).exists():
-            involvement = "voted on it"
+            involvement = "reviewed it"
         elif _plan_mentions(run, person):
             involvement = "is named in its plan"
         else:
             continue
         return (
-            f"{run.reference} is not over, and {person.name} {involvement}. Nothing was changed. "
-            "Let it end or cancel it "
-            "first. To end their access at once, deactivate them."
+            f"{run.reference} is still active, and {person.name} {involvement}. Nothing was changed. Wait for "
+            "the run to finish or cancel it first. To revoke access immediately, deactivate the user."
         )
     return ""
 

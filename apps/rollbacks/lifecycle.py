@@ -29,7 +29,8 @@ from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFou
 
 START_APPROVAL_KIND = "rollback.start"
 STALE_PLAN_MESSAGE = (
-    "Production changed after this plan was made. Your vote was not counted. Update the plan; then vote again."
+    "Production changed after this plan was created, so your approval was not recorded. Update the plan and "
+    "approve again."
 )
 
 
@@ -121,9 +122,9 @@ def expire(approval_request: Question) -> None:
     rollback = lock(Rollback.objects.get(question=approval_request))
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         reason = (
-            "Nobody started it in time."
+            "The run was not started before the plan expired."
             if self_approval.needs_no_approvers(approval_request)
-            else "Nobody decided in time."
+            else "The approval request expired."
         )
         transition_run(rollback, RollbackState.EXPIRED, reason=reason)
         record_event(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=approval_request.title)
@@ -214,7 +215,7 @@ def cancel(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
         rollback.wake_at = database_now()
         rollback.save(update_fields=["cancel_requested", "wake_at"])
         transition_run(rollback, RollbackState.CANCELLING, reason=full_reason)
-        step_requests.withdraw(open_requests, by=by, reason=f"{rollback.reference} is cancelled")
+        step_requests.withdraw(open_requests, by=by, reason=f"{rollback.reference} was cancelled")
         wake.wake_on_commit(rollback)
     full_reason = _append_uninterruptible_notice(rollback, full_reason)
     record_event(
@@ -243,7 +244,7 @@ def lock_with_approval_request(rollback: Rollback) -> Rollback:
     rollback = lock(rollback)
     if rollback.question_id != approval_request_id:
         raise approvals.StaleRequestError(
-            "The plan changed at this moment. Nothing was done; read it again.",
+            "The plan was just updated, so your action was not applied. Review the new plan.",
             plan_hash=rollback.plan_hash,
             state=rollback.state,
         )
@@ -257,10 +258,10 @@ def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> 
     """
     rollback = lock(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
-    _clean_reason(reason)
+    _clean_reason(reason)  # only validates
     step = Step.objects.filter(rollback=rollback, position=position).first()
     if step is None:
-        raise NotFoundError("There is no such step.")
+        raise NotFoundError("Step not found.")
     return rollback, step
 
 
@@ -309,5 +310,5 @@ def _require_allowed(permission: Any, rollback: Rollback) -> None:
 
 def _clean_reason(text: str) -> str:
     if not text.strip():
-        raise InvalidInputError("Say why, in a few words: it goes into the record.", field="reason")
+        raise InvalidInputError("Enter a reason. It will be recorded in the audit log.", field="reason")
     return text.strip()[:500]

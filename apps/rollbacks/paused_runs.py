@@ -45,8 +45,8 @@ def require_unexpired_approval(rollback: Rollback, now: datetime) -> None:
     """Raise `ApplicationError` if the run must be replanned and approved again. Postgres also enforces this."""
     if is_approval_expired(rollback, now):
         raise ApplicationError(
-            f"What was approved has run out while {rollback.reference} was paused. Nothing was sent. "
-            "Update plan and ask again.",
+            f"The approval expired while {rollback.reference} was paused. No requests were sent. Update the "
+            "plan and request approval again.",
             code="agreement_over",
             state=rollback.state,
         )
@@ -82,7 +82,7 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> Q
     return lifecycle.request_approval(
         organisation=rollback.organisation,
         kind=RESUME_KIND,
-        title=f"Continue {rollback.reference}: {step.name}"[:300],
+        title=f"Resume {rollback.reference}: {step.name}"[:300],
         url=reverse("rollbacks:detail", args=[rollback.pk]),
         subject=step,
         requester=by,
@@ -106,9 +106,9 @@ def get_open_resume_requests(rollback: Rollback) -> QuerySet[Question]:
 def get_approval_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to the approver."""
     return [
-        Fact("Why", approval_request.rule_reason),
-        Fact("What follows", "The run continues with this step. The portal checks it again first."),
-        Fact("Why you are asked", "It was paused for longer than its approval lasts."),
+        Fact("Reason", approval_request.rule_reason),
+        Fact("If you approve", "The run resumes at this step after checking the current state."),
+        Fact("Approval trigger", "The run was paused for longer than its approval was valid."),
     ]
 
 

@@ -25,9 +25,9 @@ def may_operate(person: Actor, rollback: Rollback) -> PermissionResult:
 def can_pause(rollback: Rollback) -> PermissionResult:
     """Check whether the run's state allows pausing."""
     if rollback.pause_requested:
-        return deny("This run pauses after the current step.")
+        return deny("This run will already pause after the current step.")
     if rollback.state not in {RollbackState.RUNNING, RollbackState.QUEUED}:
-        return deny(f"{rollback.reference} cannot be paused now. Its state is “{rollback.get_state_display()}”.")
+        return deny(f"{rollback.reference} cannot be paused in state “{rollback.get_state_display()}”.")
     return ALLOWED
 
 
@@ -37,13 +37,13 @@ def can_resume(rollback: Rollback) -> PermissionResult:
         return ALLOWED
     if rollback.pause_requested and rollback.state in {RollbackState.RUNNING, RollbackState.QUEUED}:
         return ALLOWED  # the pause is still pending
-    return deny(f"{rollback.reference} cannot be resumed now. Its state is “{rollback.get_state_display()}”.")
+    return deny(f"{rollback.reference} cannot be resumed in state “{rollback.get_state_display()}”.")
 
 
 def can_cancel(rollback: Rollback) -> PermissionResult:
     """Check whether the run's state allows cancelling."""
     if rollback.cancel_requested and rollback.state not in {*FINAL_STATES, RollbackState.NEEDS_OPERATOR}:
-        return deny("This run is being cancelled already.")
+        return deny("This run is already being cancelled.")
     if rollback.state in FINAL_STATES:
-        return deny(f"{rollback.reference} cannot be cancelled now. Its state is “{rollback.get_state_display()}”.")
+        return deny(f"{rollback.reference} cannot be cancelled in state “{rollback.get_state_display()}”.")
     return ALLOWED

@@ -42,8 +42,8 @@ from apps.timeline.models import Event
 OUTAGE_ERROR_PERCENT = 95  # this error rate counts as an outage
 DATA_LOSS_MESSAGES = {
     DataLoss.NEVER: "",
-    DataLoss.POSSIBLE: "What was written since may be lost",
-    DataLoss.ALWAYS: "What was written since is lost",
+    DataLoss.POSSIBLE: "Recent writes may be lost",
+    DataLoss.ALWAYS: "Recent writes will be lost",
 }
 
 
@@ -82,6 +82,7 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     connected_roles = incident.environment.connected_roles
     applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
     runnable = [playbook for playbook in applicable if playbook.definition.required_roles <= connected_roles]
+    # Prefer playbooks written for this service; fall back to all that can run here.
     matching = [
         playbook for playbook in runnable if playbook.definition.fits.includes_service(incident.service.slug)
     ] or runnable
@@ -120,9 +121,10 @@ def get_default_answers(incident: Incident) -> Symptoms:
     error_percent = (
         readings.error_percent if exceeds_threshold(readings, incident.environment.error_limit_percent) else None
     )
-    symptom = (
-        None if error_percent is None else Symptom.OUTAGE if error_percent >= OUTAGE_ERROR_PERCENT else Symptom.ERRORS
-    )
+    if error_percent is None:
+        symptom = None
+    else:
+        symptom = Symptom.OUTAGE if error_percent >= OUTAGE_ERROR_PERCENT else Symptom.ERRORS
     affected_percent = incident.affected_users_percent
     return Symptoms(symptom, error_percent if affected_percent is None else affected_percent)
 
@@ -130,7 +132,10 @@ def get_default_answers(incident: Incident) -> Symptoms:
 def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
     """Parse the triage answers stored in an audit event."""
     return Symptoms(
-        Symptom(stored["wrong"]) if stored["wrong"] else None, stored["percent"], stored["fix"], stored["workaround"]
+        wrong=Symptom(stored["wrong"]) if stored["wrong"] else None,
+        percent=stored["percent"],
+        fix_minutes=stored["fix"],
+        workaround=stored["workaround"],
     )
 
 
@@ -168,7 +173,9 @@ def _build_rollback_offer(
     schema_verdict: SchemaVerdict,
     reverted: RevertedChanges,
 ) -> RecoveryOffer:
-    live, migrations = incident.environment.live, [vars(migration) for migration in schema_verdict.migrations]
+    """Build the recovery option for a rollback playbook: its duration, data loss and required approvals."""
+    live = incident.environment.live
+    migrations = [vars(migration) for migration in schema_verdict.migrations]
     definition = filter_steps(
         definition, build_condition_facts(incident, live, _get_default_inputs(definition), migrations, reverted)
     )
@@ -199,12 +206,11 @@ def _estimate_minutes(definition: Definition, past_durations: Mapping[str, tuple
     """Return the estimated run time and its source: past runs, else the playbook's estimate, else its steps."""
     if definition.slug in past_durations:
         typical_duration, run_count = past_durations[definition.slug]
-        return _ceil_minutes(
-            typical_duration
-        ), f"as the last {run_count} runs here" if run_count > 1 else "as the last run here"
+        basis = f"based on the last {run_count} runs" if run_count > 1 else "based on the last run"
+        return _ceil_minutes(typical_duration), basis
     if definition.recovery and definition.recovery.usual_minutes is not None:
-        return definition.recovery.usual_minutes, "as the playbook says"
-    return _ceil_minutes(estimate_playbook_duration(definition)), "by the usual times of its steps"
+        return definition.recovery.usual_minutes, "based on the playbook's estimate"
+    return _ceil_minutes(estimate_playbook_duration(definition)), "based on typical step durations"
 
 
 def _ceil_minutes(duration: timedelta) -> int:
@@ -242,19 +248,19 @@ def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -
     most_detailed = max(forward_definitions, key=lambda definition: len(definition.steps), default=None)
     return RecoveryOffer(
         way=RecoveryStrategy.HOTFIX,
-        name="Fix it and roll forward",
+        name="Fix and roll forward",
         playbook=most_detailed.slug if most_detailed else "",
         run_minutes=answers.fix_minutes,
-        impact="What is broken stays broken until the fix is live.",
-        best_for="A small cause that is understood.",
-        estimate_source="as you say",
+        impact="The impact continues until the fix is deployed.",
+        best_for="A small issue with a known cause.",
+        estimate_source="based on your estimate",
     )
 
 
 def _build_deferral_offer() -> RecoveryOffer:
     return RecoveryOffer(
         way=RecoveryStrategy.LATER,
-        name="Leave it for a usual release",
-        impact="What is broken stays broken until then.",
-        best_for="A flaw that people can live with.",
+        name="Defer to a regular release",
+        impact="The impact continues until that release.",
+        best_for="A minor issue that users can tolerate.",
     )

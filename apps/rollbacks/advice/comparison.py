@@ -16,7 +16,7 @@ from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
 
-UNKNOWN_LABEL = "nobody can say"
+UNKNOWN_LABEL = "unknown"
 
 
 @dataclass(frozen=True)
@@ -70,8 +70,8 @@ def _describe_current_plan(
     return Alternative(
         name=build_run_title(rollback, plan).full,
         data_loss=_format_losses(plan),
-        undo=_format_undo(rollback, plan) if changes_release else "See each step",
-        remaining_impact="What fails now, until the run has ended",
+        undo=_format_undo(rollback, plan) if changes_release else "Varies by step",
+        remaining_impact="Current impact continues until the run ends",
         recovery_note=UNKNOWN_LABEL,
         healthy_at=healthy_at,
         duration=duration,
@@ -88,10 +88,10 @@ def _describe_flags_only(plan: PlanDocument) -> Alternative | None:
         return None
     flag_count = sum(len(step.get("parts", [])) for step in flag_steps)
     return Alternative(
-        name=f"Only turn off {flag_count} flag{'' if flag_count == 1 else 's'} of the release",
+        name=f"Only disable {flag_count} feature flag{'' if flag_count == 1 else 's'} from this release",
         data_loss="None",
-        undo="Turn them on again",
-        remaining_impact="What the release changed outside its flags",
+        undo="Re-enable the flags",
+        remaining_impact="Changes that are not behind a flag remain live",
         recovery_note="not checked",
         duration=timedelta(seconds=sum(step["usual_seconds"] for step in flag_steps)),
     )
@@ -106,20 +106,20 @@ def _describe_older_target(
 ) -> Alternative:
     return Alternative(
         name=f"Roll back further, to {older_target.version}",
-        data_loss=f"The same, and what {rollback.target.version} changed goes too",
+        data_loss=f"Same as this plan, plus the changes in {rollback.target.version}",
         undo=_format_undo(rollback, plan),
-        remaining_impact="What fails now, until that run has ended",
-        recovery_note="later: it needs its own plan and approval",
+        remaining_impact="Current impact continues until that run ends",
+        recovery_note="later (requires a separate plan and approval)",
         duration=duration,
     )
 
 
 def _describe_roll_forward(rollback: Rollback, snapshot: ChartData) -> Alternative:
-    live_version = rollback.previous.version if rollback.previous else "what is live"
+    live_version = rollback.previous.version if rollback.previous else "the live release"
     return Alternative(
         name=f"Fix {live_version} and roll forward",
         data_loss="None",
-        undo="As any release",
+        undo="Same as any release",
         remaining_impact=_format_ongoing_impact(snapshot),
         recovery_note=UNKNOWN_LABEL,
     )
@@ -137,8 +137,8 @@ def _describe_no_action(snapshot: ChartData) -> Alternative:
 
 def _format_ongoing_impact(snapshot: ChartData) -> str:
     if not snapshot.is_failing or snapshot.readings.error_percent is None:
-        return "What fails now keeps failing"
-    return f"About {snapshot.readings.error_percent:.0f} % of requests keep failing"
+        return "Current impact continues"
+    return f"About {snapshot.readings.error_percent:.0f}% of requests continue to fail"
 
 
 def _format_losses(plan: PlanDocument) -> str:
@@ -153,7 +153,10 @@ def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:
     live_version = rollback.previous.version if rollback.previous else "the newer version"
     if irreversible_position is None:
         return f"Roll forward to {live_version}"
-    return f"Before step {irreversible_position}: cancel. Later: roll forward to {live_version}; lost data stays lost"
+    return (
+        f"Cancel before step {irreversible_position}. After that, roll forward to {live_version}; lost data is "
+        "not restored"
+    )
 
 
 def _find_older_target(rollback: Rollback) -> Deployment | None:

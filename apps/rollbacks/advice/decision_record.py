@@ -33,23 +33,27 @@ def record_choice(
     may_propose(by, assessment.incident.environment).raise_if_denied()
     if incident.resolved_at:
         raise ApplicationError(
-            f"{incident.reference} is resolved, so there is nothing to decide.", state=incident.state
+            f"Cannot record a decision because {incident.reference} is already resolved.", state=incident.state
         )
     selected, recommended = find_option(assessment.advice.options, strategy, playbook), assessment.advice.recommended
     if selected is None:
         raise InvalidInputError(
-            "This option is not offered here now. Nothing was recorded. Reload and choose again.", field="way"
+            "This option is no longer available, so the decision was not recorded. Reload the page and "
+            "select an option.",
+            field="way",
         )
     reason = " ".join(reason.split())[:MAX_REASON_LENGTH]
     if selected is not recommended and not reason:
-        raise InvalidInputError(f"“{recommended.offer.name}” is advised. Say in a few words why not.", field="reason")
+        raise InvalidInputError(
+            f"Enter a reason for not using the recommended option, “{recommended.offer.name}”.", field="reason"
+        )
     return record_event(
         events.RECOVERY_OPTION_CHOSEN,
         incident,
         by=by,
         incident=incident,
         name=selected.offer.name,
-        against="" if selected is recommended else f", where “{recommended.offer.name}” was advised",
+        against="" if selected is recommended else f" instead of the recommended “{recommended.offer.name}”",
         reason=reason or assessment.advice.reason,
         way=selected.offer.way,
         playbook=selected.offer.playbook,

@@ -98,7 +98,7 @@ def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
     """
     permissions.may_edit(by, revision).raise_if_denied()
     if not can_see(by, incident):
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))
     previous = actual_run.previous if actual_run else _get_live_deployment(incident)
@@ -116,17 +116,16 @@ def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
     predictions = predict_steps(incident.environment, draft.steps, draft.observations, proposal_input=proposal_input)
     rows = [{**build_plan_row(spec, role_labels), "foreseen": predictions[spec["position"]]} for spec in draft.steps]
     return DryRun(
-        incident,
-        previous,
-        target,
-        "",
-        parse_plan(draft.canonical),
-        rows,
-        list(draft.findings),
-        describe_requirement(draft.policy_decision.demand, role_labels),
-        draft.policy_decision.explanation,
-        timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
-        actual_run,
+        incident=incident,
+        previous=previous,
+        target=target,
+        plan=parse_plan(draft.canonical),
+        rows=rows,
+        findings=list(draft.findings),
+        approvers=describe_requirement(draft.policy_decision.demand, role_labels),
+        approval_reason=draft.policy_decision.explanation,
+        estimated_duration=timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
+        actual_run=actual_run,
     )
 
 
@@ -136,7 +135,7 @@ def _find_actual_run(incident: Incident, kind: str) -> Rollback | None:
 
 
 def _get_live_deployment(incident: Incident) -> Deployment | None:
-    """Return what was live when the incident was declared; of one that is open, what a rollback would replace."""
+    """Return the deployment that was live at declaration or, for an open incident, the one to roll back from."""
     if incident.resolved_at is None:
         return incident.environment.rollback_source()
     deployments = incident.environment.deployments.filter(deployed_at__lte=incident.declared_at)
@@ -150,9 +149,7 @@ def _get_rollback_target(incident: Incident, previous: Deployment | None) -> Dep
         deployed_at__lt=previous.deployed_at, good=True, taken_back_by=""
     )
     if (target := good_deployments.order_by("-deployed_at").first()) is None:
-        raise InvalidInputError(
-            "No release from before that day is marked as good, so there was nothing to go back to."
-        )
+        raise InvalidInputError("No rollback target found. No earlier release is marked as known good.")
     return target
 
 
@@ -184,9 +181,9 @@ OBSERVATION_MARKS = {
 
 
 CHECK_PREDICTIONS = {
-    True: ("passed", "It would pass as things stand."),
-    False: ("failed", "It would not pass now; the steps before it are there to change that."),
-    None: ("unknown", "Nobody can tell now whether it would pass; it is asked again until its time is over."),
+    True: ("passed", "This check would pass now."),
+    False: ("failed", "This check would fail now. The earlier steps are expected to fix that."),
+    None: ("unknown", "Could not determine whether this check would pass. It would be retried until it times out."),
 }
 
 
@@ -235,6 +232,7 @@ def predict_steps(
 def _iter_checks(
     environment: Environment, steps: Sequence[StepSpec], proposal_input: ProposalInput
 ) -> Iterator[tuple[int, Callable[[], StepPrediction]]]:
+    """Yield the position of each check step, with a callable that runs the check."""
     for spec in steps:
         if spec["kind"] != "check":
             continue
@@ -248,7 +246,7 @@ def _iter_checks(
 
 
 def _predict_row_count_check() -> StepPrediction:
-    return StepPrediction((), "Rows would be counted before the first change, and compared here.")
+    return StepPrediction((), "Row counts would be recorded before the first change and compared in this step.")
 
 
 def _predict_url_check(environment: Environment, check: CheckSpec) -> StepPrediction:
@@ -269,7 +267,7 @@ def _prepare_provider_check(
     try:
         access = planned_step.get_read_access(environment)
     except ObjectDoesNotExist:
-        return partial(_predict_check, None, f"The connection to {get_executor_name(planned_step.spec)} is gone.")
+        return partial(_predict_check, None, f"The {get_executor_name(planned_step.spec)} connection no longer exists.")
     except (DecryptionError, EncryptionKeysError) as error:
         return partial(_predict_check, None, str(error))
     if planned_step.provider.questions(planned_step.check_call):
@@ -293,6 +291,7 @@ def _predict_check(passes: bool | None, message: str) -> StepPrediction:
 
 
 def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
+    """Run a check in a pool thread, then close that thread's database connections."""
     try:
         return check()
     finally:
@@ -301,9 +300,9 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
 
 def _predict_action(spec: StepSpec, observations: Sequence[tuple[str, Observation]]) -> StepPrediction:
     if spec["kind"] == "human":
-        return StepPrediction((), "The run would wait until somebody has done it.")
+        return StepPrediction((), "The run would wait for this manual step to be completed.")
     if spec["kind"] == "gate":
-        return StepPrediction((), "The run would wait until its people have approved.")
+        return StepPrediction((), "The run would wait for approval.")
     lines = tuple(
         (
             OBSERVATION_MARKS[observation.seen],
@@ -312,7 +311,7 @@ def _predict_action(spec: StepSpec, observations: Sequence[tuple[str, Observatio
         for part, observation in observations
     )
     if spec.get("rendered_when_sent"):
-        return StepPrediction((), f"{get_executor_name(spec)} would be sent the message above.")
+        return StepPrediction((), f"The message above would be sent to {get_executor_name(spec)}.")
     return StepPrediction(lines, _describe_requests(spec, [observation.seen for _, observation in observations]))
 
 
@@ -320,8 +319,8 @@ def _describe_requests(spec: StepSpec, states: Sequence[ObservedState]) -> str:
     """Describe the requests that would be sent. Parts already in the desired state need none."""
     provider_name, pending_count = get_executor_name(spec), sum(state is not ObservedState.DESIRED for state in states)
     if not pending_count:
-        return f"Nothing would be sent: {'it is as wanted already' if states else 'there is nothing to change'}."
+        return f"No request would be sent: {'already in the desired state' if states else 'nothing to change'}."
     if ObservedState.UNREADABLE in states and spec["idempotency_class"] != "D":
-        return f"{provider_name} would be asked again first; while it cannot be read, nothing is sent."
-    requests_label = "one request" if pending_count == 1 else f"{pending_count} requests, one after the other"
-    return f"{provider_name} would get {requests_label}, and be watched until the effect is seen."
+        return f"{provider_name} would be queried again first. No request is sent until the current state can be read."
+    requests_label = "1 request" if pending_count == 1 else f"{pending_count} sequential requests"
+    return f"{provider_name} would receive {requests_label} and be polled until the change is verified."

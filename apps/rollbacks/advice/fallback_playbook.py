@@ -39,13 +39,16 @@ def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step])
     fallback_slugs = {spec["position"]: spec.get("if_it_fails", "") for spec in plan["steps"]}
     step = next((step for step in failed_steps if fallback_slugs[step.position]), None)
     run_stopped = rollback.state == "failed" or any(step.on_failure != "continue" for step in failed_steps)
-    slug = fallback_slugs[step.position] if step else plan.get("if_it_fails", "") if run_stopped else ""
+    if step:
+        slug = fallback_slugs[step.position]
+    else:
+        slug = plan.get("if_it_fails", "") if run_stopped else ""
     if not slug:
         return None
     playbook = get_available(rollback.organisation_id).filter(slug=slug).first()
     if playbook is None:
         return None
-    reason = f"Step {step.position} has not worked" if step else "This run has not worked"
+    reason = f"Step {step.position} failed" if step else "This run failed"
     return Fallback(slug, playbook.name, reason, _build_proposal_url(rollback, playbook))
 
 

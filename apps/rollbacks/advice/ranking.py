@@ -175,29 +175,32 @@ def _explain_recommendation(
 ) -> str:
     """Return the deciding time estimates, preceded by the matrix's choice if they alone do not explain it."""
     hotfix_text = (
-        "no fix is in sight" if hotfix.offer.minutes is None else f"a fix takes {format_minutes(hotfix.offer.minutes)}"
+        "a fix has no ETA" if hotfix.offer.minutes is None else f"a fix takes {format_minutes(hotfix.offer.minutes)}"
     )
     deadline_text = (
-        f"ends in {format_minutes(minutes_left)}" if minutes_left > 0 else f"ended {format_minutes(-minutes_left)} ago"
+        f"expires in {format_minutes(minutes_left)}"
+        if minutes_left > 0
+        else f"expired {format_minutes(-minutes_left)} ago"
     )
-    timing_text = f"{hotfix_text}, {_format_rollback_duration(rollback, hotfix)}; the time to recover {deadline_text}."
+    timing_text = f"{hotfix_text} and {_format_rollback_duration(rollback)}. The RTO {deadline_text}."
     return _format_matrix_reason(recommended, rollback, hotfix, judgement) + timing_text[:1].upper() + timing_text[1:]
 
 
-def _format_rollback_duration(rollback: RankedOption | None, hotfix: RankedOption) -> str:
+def _format_rollback_duration(rollback: RankedOption | None) -> str:
     if rollback is None:
-        return "and no playbook can roll it back here"
+        return "no rollback playbook is available"
     if rollback.offer.minutes is None:
-        return "and nobody can say how long the rollback takes"
-    return f"the rollback {'takes ' if hotfix.offer.minutes is None else ''}{format_minutes(rollback.offer.minutes)}"
+        return "the rollback duration is unknown"
+    return f"a rollback takes {format_minutes(rollback.offer.minutes)}"
 
 
 def _format_matrix_reason(
     recommended: RankedOption, rollback: RankedOption | None, hotfix: RankedOption, judgement: Assessment
 ) -> str:
+    """Return a sentence citing the decision matrix if it favoured a slower option, otherwise an empty string."""
     strategy = recommended.offer.way
     if strategy == RecoveryStrategy.LATER:
-        return "Your matrix lets it wait for a usual release. "
+        return "Your decision matrix allows deferring this to a regular release. "
     if rollback is None or hotfix.offer.minutes is None or rollback.offer.minutes is None:
         return ""
     faster_strategy = (
@@ -206,7 +209,7 @@ def _format_matrix_reason(
     if strategy == faster_strategy or not judgement.recommendations:
         return ""
     if recommended.matrix_selected:
-        return f"Your matrix asks for a {strategy} here. "
+        return f"Your decision matrix recommends a {strategy}. "
     return ""
 
 

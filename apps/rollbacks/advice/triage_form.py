@@ -25,11 +25,11 @@ class TriageForm(forms.Form):
     the result.
     """
 
-    wrong = forms.ChoiceField(label="What is wrong?", required=False, widget=forms.RadioSelect)
-    percent = forms.ChoiceField(label="For how many users?", required=False, widget=forms.RadioSelect)
-    fix = forms.ChoiceField(label="Is a fix near?", required=False, widget=forms.RadioSelect)
+    wrong = forms.ChoiceField(label="Symptom", required=False, widget=forms.RadioSelect)
+    percent = forms.ChoiceField(label="Affected users", required=False, widget=forms.RadioSelect)
+    fix = forms.ChoiceField(label="Time to fix", required=False, widget=forms.RadioSelect)
     workaround = forms.ChoiceField(
-        label="Can people work around it?",
+        label="Workaround available",
         required=False,
         widget=forms.RadioSelect,
         choices=[(UNKNOWN, "No"), ("yes", "Yes")],
@@ -49,11 +49,11 @@ class TriageForm(forms.Form):
         }
         super().__init__(params if "wrong" in params else None, initial=initial, auto_id="advice_%s")
         choices_by_field: dict[str, list[tuple[str, str]]] = {
-            "wrong": [*((str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom), (UNKNOWN, "Something else")],
-            "percent": [*reversed(_build_range_choices(percent_thresholds)), (UNKNOWN, "Nobody knows")],
+            "wrong": [*((str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom), (UNKNOWN, "Other")],
+            "percent": [*reversed(_build_range_choices(percent_thresholds)), (UNKNOWN, "Unknown")],
             "fix": [
                 *((str(minutes), f"Within {format_minutes(minutes)}") for minutes in fix_thresholds),
-                (UNKNOWN, "Not in sight"),
+                (UNKNOWN, "No ETA"),
             ],
         }
         for name, choices in choices_by_field.items():
@@ -85,15 +85,13 @@ class TriageForm(forms.Form):
 
     @property
     def summary(self) -> str:
-        """The answers in one line: "Requests fail · more than 50 % · no fix in sight · no workaround"."""
+        """The answers in one line, such as "Errors · more than 50% · no ETA for a fix · no workaround"."""
         selected = dict(self.selected_values)
         phrases = [
-            SYMPTOM_LABELS[Symptom(selected["wrong"])] if selected["wrong"] in list(Symptom) else "Something is wrong",
-            dict(self.fields["percent"].choices).get(selected["percent"] or None, "nobody knows for how many"),  # type: ignore[attr-defined]
-            f"a fix within {format_minutes(int(selected['fix']))}"
-            if selected["fix"].isdecimal()
-            else "no fix in sight",
-            "with a workaround" if selected["workaround"] else "no workaround",
+            SYMPTOM_LABELS[Symptom(selected["wrong"])] if selected["wrong"] in list(Symptom) else "Unspecified symptom",
+            dict(self.fields["percent"].choices).get(selected["percent"] or None, "affected users unknown"),  # type: ignore[attr-defined]
+            f"fix within {format_minutes(int(selected['fix']))}" if selected["fix"].isdecimal() else "no ETA for a fix",
+            "workaround available" if selected["workaround"] else "no workaround",
         ]
         return " · ".join([phrases[0], *(phrase[:1].lower() + phrase[1:] for phrase in phrases[1:])])
 

@@ -27,17 +27,19 @@ class NewDecision(Told):
     """The chosen option, with the same triage answers that were used to request the advice."""
 
     way: Annotated[str, rest_api.OneOf(RecoveryStrategy)]
-    playbook: str = Field("", description="Slug of the playbook, for a rollback.")
-    reason: str = Field("", max_length=decision_record.MAX_REASON_LENGTH, description="Needed against the advice.")
+    playbook: str = Field("", description="Playbook slug. Required for a rollback.")
+    reason: str = Field(
+        "", max_length=decision_record.MAX_REASON_LENGTH, description="Required when overriding the recommendation."
+    )
 
 
-@router.get("/incidents/{id}/advice", response=dict, summary="What to do about an incident, and why")
+@router.get("/incidents/{id}/advice", response=dict, summary="Get recovery recommendations")
 def get_advice(request: Request, id: str, query: Query[Told]) -> dict[str, Any]:
     """Returns the severity from the decision matrix and the ranked options, the recommended one first. Read-only."""
     return as_json(_assess(request, id, query))
 
 
-@router.post("/incidents/{id}/decisions", response={201: dict}, summary="Record what is decided, and why")
+@router.post("/incidents/{id}/decisions", response={201: dict}, summary="Record a recovery decision")
 @rest_api.idempotent
 def create_decision(request: Request, id: str, body: NewDecision) -> Status:
     """Records the decision with the answers and current options.

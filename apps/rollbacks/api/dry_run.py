@@ -19,10 +19,10 @@ router = Router(tags=["playbooks"])
 class TriedOn(rest_api.Body):
     """The incident to use for the dry run."""
 
-    incident: str = Field("", description="Id of an incident, past or open; needed.")
+    incident: str = Field("", description="Required. ID of a past or open incident.")
 
 
-@router.get("/playbooks/{slug}/revisions/{number}/trial", response=dict, summary="What a revision would have done")
+@router.get("/playbooks/{slug}/revisions/{number}/trial", response=dict, summary="Dry-run a playbook revision")
 def get_trial(request: Request, slug: str, number: str, query: Query[TriedOn]) -> dict[str, Any]:
     """Returns the plan for a past or open incident, with what actually happened.
 

@@ -1,4 +1,4 @@
-"""REST API for rollbacks: propose, read, replan, vote, pause, resume, cancel, and the rollback log."""
+"""REST API for rollbacks: propose, read, replan, approve, pause, resume, cancel, and the rollback log."""
 
 from __future__ import annotations
 
@@ -49,20 +49,24 @@ class NewRollback(rest_api.Body):
     playbook: str = Field(description="Slug of a published playbook")
     target: str | None = Field(None, description="Deployment id, reference or version")
     inputs: dict[str, Any] = {}
-    reason: str = Field("", max_length=500, description="Why, where the target is one that a rollback took back.")
-    accepts: list[str] = Field([], description="Each loss of the plan, word for word, where nobody else is asked.")
-    confirm: str = Field("", description="The service's slug, where nobody else is asked and the plan asks for it.")
+    reason: str = Field(
+        "", max_length=500, description="Justification for targeting a release that was previously rolled back."
+    )
+    accepts: list[str] = Field(
+        [], description="For self-approval: the exact text of each data loss warning in the plan."
+    )
+    confirm: str = Field("", description="For self-approval: the service slug, if the plan requires confirmation.")
 
 
 class NewVote(rest_api.Body):
-    """One person's vote on a plan."""
+    """An approval or rejection of a plan."""
 
     decision: Annotated[str, rest_api.OneOf(DECISIONS)]
     plan_hash: str
     role: str | None = None
     note: str = Field("", max_length=2000)
-    accepts: list[str] = Field([], description="The losses that the plan names, word for word.")
-    confirm: str = Field("", description="The service's slug, where the plan asks for it.")
+    accepts: list[str] = Field([], description="The exact text of each data loss warning in the plan.")
+    confirm: str = Field("", description="The service slug, if the plan requires confirmation.")
 
 
 class Reason(rest_api.Body):
@@ -82,7 +86,7 @@ class Rollbacks(rest_api.Listing):
 class OfPlaybook(rest_api.Body):
     """The playbook that restores the backup."""
 
-    playbook: str = Field("", description="Slug of a published playbook; needed.")
+    playbook: str = Field("", description="Required. Slug of a published playbook.")
 
 
 class LogFormat(rest_api.Listing):
@@ -97,8 +101,8 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     """Reads provider state, stores the plan and requests approval.
 
     If no other approver is required, the run starts immediately. This counts as an approval: if it changes production
-    or loses data, it also needs the `approve` scope, and `accepts` and `confirm` as for a vote. Without them, nothing
-    is proposed.
+    or loses data, it also needs the `approve` scope, and `accepts` and `confirm` as for an approval. Without them, no
+    proposal is created.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
@@ -120,7 +124,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     return commit
 
 
-@router.get("/incidents/{id}/backups", response=dict, summary="Backups that a playbook can restore")
+@router.get("/incidents/{id}/backups", response=dict, summary="List restorable backups")
 def get_backups(request: Request, id: str, query: Query[OfPlaybook]) -> dict[str, Any]:
     """Lists backups for each input that takes one, latest first. The list is fetched live from the provider."""
     incident = rest_api.get_or_404(Incident.objects.select_related("environment"), request, pk=id)
@@ -136,9 +140,9 @@ def get_backups(request: Request, id: str, query: Query[OfPlaybook]) -> dict[str
     return {"inputs": serialized}
 
 
-@router.get("/rollbacks", response=dict, summary="List rollbacks, newest first")
+@router.get("/rollbacks", response=dict, summary="List rollbacks")
 def list_rollbacks(request: Request, listing: Query[Rollbacks]) -> dict[str, Any]:
-    """Filters are combined with AND. Requires permission to view internal details, like the corresponding page."""
+    """Returns rollbacks, newest first. Filters are combined with AND. Requires permission to view internal details."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     rollbacks = filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor))
     rollbacks = rollbacks.select_related("service", "environment", "target")
@@ -153,22 +157,22 @@ def list_rollbacks(request: Request, listing: Query[Rollbacks]) -> dict[str, Any
     return rest_api.paginate(request, rollbacks, order="-proposed_at", render=serialize_summary)
 
 
-@router.get("/rollbacks/{id}", response=dict, summary="One rollback with its steps and attempts")
+@router.get("/rollbacks/{id}", response=dict, summary="Get a rollback")
 def get_rollback(request: Request, id: str) -> dict[str, Any]:
-    """Returns 404 both for an unknown ID and for one that belongs to another organisation."""
+    """Includes steps and attempts. Returns 404 if the ID is unknown or belongs to another organisation."""
     return as_json(find_internal_rollback(request, id))
 
 
-@router.get("/rollbacks/{id}/plan", summary="The plan's exact bytes")
+@router.get("/rollbacks/{id}/plan", summary="Get the canonical plan")
 def get_plan(request: Request, id: str) -> HttpResponse:
     """`plan_hash` is the SHA-256 of these bytes."""
     return HttpResponse(bytes(find_internal_rollback(request, id).plan.canonical), content_type="application/json")
 
 
-@router.post("/rollbacks/{id}/plans", response={201: dict}, summary="Update the plan after a change")
+@router.post("/rollbacks/{id}/plans", response={201: dict}, summary="Regenerate the plan")
 @rest_api.idempotent_after_reading
 def create_plan(request: Request, id: str) -> Callable[[], Status]:
-    """Creates a new approval request and clears earlier votes.
+    """Creates a new approval request and clears earlier approvals.
 
     If the approval expired while the run was paused and nothing had been sent, the run is cancelled and the response is
     a new run.
@@ -183,7 +187,7 @@ def create_plan(request: Request, id: str) -> Callable[[], Status]:
 @router.post("/rollbacks/{id}/approvals", response={201: dict}, summary="Approve or reject a plan")
 @rest_api.idempotent
 def create_approval(request: Request, id: str, body: NewVote) -> Status:
-    """Votes as the token's owner. The last required vote starts the run; if none is required, approving starts it."""
+    """Acts as the token's owner. The last required approval starts the run; if none is required, any approval does."""
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
     rollback = rest_api.get_or_404(Rollback, request, pk=id)
@@ -200,20 +204,20 @@ def create_approval(request: Request, id: str, body: NewVote) -> Status:
     return Status(201, as_json(reload_rollback(rollback)))
 
 
-@router.post("/rollbacks/{id}/pause", response={201: dict}, summary="Pause before the next step")
+@router.post("/rollbacks/{id}/pause", response={201: dict}, summary="Pause a rollback")
 @rest_api.idempotent
 def create_pause(request: Request, id: str, body: Reason) -> Status:
-    """A request that is already in flight is allowed to finish."""
+    """Pauses before the next step. A request that is already in flight is allowed to finish."""
     return _apply_control_action(request, id, body, lifecycle.pause)
 
 
-@router.post("/rollbacks/{id}/resume", response={201: dict}, summary="Resume a paused rollback")
+@router.post("/rollbacks/{id}/resume", response={201: dict}, summary="Resume a rollback")
 @rest_api.idempotent
 def create_resumption(request: Request, id: str, body: Reason) -> Status:
     """The next step's target is checked again first.
 
     If the pause outlasted the approval's validity period, the run stays paused and `approval` is a request that one
-    more person must approve. If nothing had been sent by then, the response is 409 `agreement_over`: update the plan.
+    more user must approve. If nothing had been sent by then, the response is 409 `agreement_over`: update the plan.
     """
     rollback = lifecycle.resume(
         find_rollback_for_write(request, id), by=rest_api.require_person(request), reason=body.reason
@@ -225,14 +229,14 @@ def create_resumption(request: Request, id: str, body: Reason) -> Status:
     )
 
 
-@router.post("/rollbacks/{id}/cancellation", response={201: dict}, summary="Cancel: send nothing new")
+@router.post("/rollbacks/{id}/cancellation", response={201: dict}, summary="Cancel a rollback")
 @rest_api.idempotent
 def create_cancellation(request: Request, id: str, body: Reason) -> Status:
-    """Changes that were already applied are kept and reported."""
+    """No new requests are sent. Changes that were already applied are kept and reported."""
     return _apply_control_action(request, id, body, lifecycle.cancel)
 
 
-@router.get("/rollback-log", summary="The rollback log: date, environment, reason, method, duration …")
+@router.get("/rollback-log", summary="Export the rollback log")
 def get_rollback_log(request: Request, listing: Query[LogFormat]) -> Any:
     """Latest first. CSV cells that a spreadsheet would evaluate as a formula are escaped."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -242,17 +246,19 @@ def get_rollback_log(request: Request, listing: Query[LogFormat]) -> Any:
     if listing.format == "csv":
         return build_log_csv_response(rollbacks)
     if listing.format != "json":
-        raise InvalidInputError("The format is json or csv.", field="format")
+        raise InvalidInputError("Invalid format: expected json or csv.", field="format")
     return rest_api.paginate(request, rollbacks, order="-proposed_at", render=serialize_log_row)
 
 
 def require_published_revision(playbook: Playbook) -> Revision:
     """Return the revision for new plans. Raises `ApplicationError` if there is none or the playbook is retired."""
     if playbook.published is None:
-        raise ApplicationError(f"{playbook.name} has no published revision. Publish one first.", code="not_published")
+        raise ApplicationError(
+            f"{playbook.name} has no published revision. Publish a revision first.", code="not_published"
+        )
     if playbook.retired_at:
         raise ApplicationError(
-            f"{playbook.name} is retired: {playbook.retired_because} Choose another one.", code="retired"
+            f"{playbook.name} is retired: {playbook.retired_because} Select another playbook.", code="retired"
         )
     return playbook.published
 
@@ -283,14 +289,13 @@ def find_rollback_for_write(request: Request, id: str) -> Rollback:
 def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback) -> None:
     """Start a run that needs no other approver.
 
-    Raises the same errors as a vote, listing everything that is missing. The proposal is then not saved.
+    Raises the same errors as an approval, listing everything that is missing. The proposal is then not saved.
     """
-    explanation = f"{rollback.question.rule['because']} So to propose it is to start it"
+    explanation = f"{rollback.question.rule['because']} Proposing this plan also starts the run"
     if rest_api.APPROVE not in request.token.scopes:
         raise ForbiddenError(
-            f"{explanation}, and that needs a token with the scope approve. Nothing was proposed. "
-            "Use such a token, or propose "
-            "it in the browser.",
+            f"{explanation}, which requires the approve scope. No proposal was created. Use a token with that "
+            "scope, or propose the rollback in the web UI.",
             code="scope_missing",
             needed=rest_api.APPROVE,
         )
@@ -308,7 +313,7 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
             {"code": "loss_not_accepted", "losses": error.extra["required"]} if "required" in error.extra else {}
         )
         raise InvalidInputError(
-            f"{explanation}. {error.message} Nothing was proposed.", **{**error.extra, **loss_details}
+            f"{explanation}. {error.message} No proposal was created.", **{**error.extra, **loss_details}
         ) from error
 
 

@@ -167,14 +167,15 @@ LOG_FIELDS = (
 
 
 def get_log_queryset(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Return those of the rollbacks that stand in the log, with what their rows tell."""
+    """Filter to the approved rollbacks and load the data that `serialize_log_row` needs."""
     rollbacks = rollbacks.filter(approved_at__isnull=False).only(*LOG_FIELDS)
     rollbacks = rollbacks.select_related("service", "environment", "incident", "requester", "question")
+    # A pre-approved run has its approvals on the earlier request.
     # Not Coalesce: Postgres does not treat it as leakproof under row-level security, so it would not use an index.
     rollbacks = rollbacks.alias(
-        answered=Case(When(question__beforehand=None, then="question"), default="question__beforehand")
+        deciding_request=Case(When(question__beforehand=None, then="question"), default="question__beforehand")
     )
-    votes = Vote.objects.filter(question=OuterRef("answered"), decision="approve").order_by("cast_at")
+    votes = Vote.objects.filter(question=OuterRef("deciding_request"), decision="approve").order_by("cast_at")
     return prefetch_loss_data(rollbacks).annotate(approvers=ArraySubquery(votes.values("person__name")))
 
 
@@ -190,7 +191,7 @@ def serialize_log_row(rollback: Any) -> dict[str, str]:
         "reason": rollback.incident.title,
         "method": f"{rollback.question.title} ({rollback.get_state_display().lower()})",
         "duration": duration,
-        "data_loss": "; ".join(get_losses(rollback)) or ("none" if rollback.question.losses else "none named"),
+        "data_loss": "; ".join(get_losses(rollback)) or ("none" if rollback.question.losses else "none declared"),
         "deployed_by": rollback.requester.name,
         "approved_by": ", ".join(rollback.approvers),
     }

@@ -30,7 +30,7 @@ class StepDeed(rest_api.Body):
     evidence: str = Field("", max_length=2000)
 
 
-@router.get("/rollbacks/{id}/steps/{position}", response=dict, summary="What is known of a step, and the ways on")
+@router.get("/rollbacks/{id}/steps/{position}", response=dict, summary="Get a step's diagnosis and options")
 def get_step(request: Request, id: str, position: str) -> dict[str, Any]:
     """`choices` lists the token owner's options; `why_not` explains why one is disabled. Makes no provider calls."""
     rollback, step = _find_rollback_and_step(request, id, position)
@@ -45,7 +45,7 @@ def get_step(request: Request, id: str, position: str) -> dict[str, Any]:
     }
 
 
-@router.post("/rollbacks/{id}/steps/{position}/readings", response={201: dict}, summary="Ask what is there now")
+@router.post("/rollbacks/{id}/steps/{position}/readings", response={201: dict}, summary="Check a step's current state")
 @rest_api.idempotent_after_reading
 def create_reading(request: Request, id: str, position: str) -> Callable[[], Status]:
     """Reads the provider or the checked URL once. Changes nothing and is safe to repeat."""
@@ -55,10 +55,10 @@ def create_reading(request: Request, id: str, position: str) -> Callable[[], Sta
     return lambda: Status(201, {"items": readings})
 
 
-@router.post("/rollbacks/{id}/steps/{position}/retry", response={202: dict}, summary="Try a step again")
+@router.post("/rollbacks/{id}/steps/{position}/retry", response={202: dict}, summary="Retry a step")
 @rest_api.idempotent
 def create_retry(request: Request, id: str, position: str, body: StepDeed) -> Status:
-    """Checks the provider's state before sending anything. `approval` is included if a second person must approve.
+    """Checks the provider's state before sending anything. `approval` is included if a second user must approve.
 
     Continuing with credentials that were replaced after planning requires the `approve` scope.
     """
@@ -71,10 +71,10 @@ def create_retry(request: Request, id: str, position: str, body: StepDeed) -> St
     return _build_accepted_response(rollback, outcome)
 
 
-@router.post("/rollbacks/{id}/steps/{position}/skip", response={202: dict}, summary="Ask to leave a step out")
+@router.post("/rollbacks/{id}/steps/{position}/skip", response={202: dict}, summary="Request to skip a step")
 @rest_api.idempotent
 def create_skip(request: Request, id: str, position: str, body: StepDeed) -> Status:
-    """`approval` is the approval request that others must approve."""
+    """The response includes `approval`, the ID of the approval request for the skip."""
     rollback = find_rollback_for_write(request, id)
     outcome = requests.request_skip(
         rollback, _parse_position(position), by=rest_api.require_person(request), reason=body.reason
@@ -93,10 +93,10 @@ def create_compensation(request: Request, id: str, position: str, body: StepDeed
     return Status(202, as_json(reload_rollback(rollback)))
 
 
-@router.post("/rollbacks/{id}/steps/{position}/adoption", response={202: dict}, summary="Say that a step has happened")
+@router.post("/rollbacks/{id}/steps/{position}/adoption", response={202: dict}, summary="Mark a step as done")
 @rest_api.idempotent_after_reading
 def create_adoption(request: Request, id: str, position: str, body: StepDeed) -> Callable[[], Status]:
-    """`approval` is the request that a second person must approve. A manual step needs no second approver.
+    """`approval` is the request that a second user must approve. A manual step needs no second approver.
 
     The provider's current state is stored with the evidence.
     """
@@ -132,13 +132,14 @@ def _find_rollback_and_step(request: Request, id: str, position: str) -> tuple[R
 def _get_step(rollback: Rollback, position: str) -> Step:
     step = rollback.steps.prefetch_related("attempts").filter(position=_parse_position(position)).first()
     if step is None:
-        raise NotFoundError("There is no such step.")
+        raise NotFoundError("Step not found.")
     return step
 
 
 def _parse_position(text: str) -> int:
+    """Parse a step position from the URL. Raises `NotFoundError` unless it has one to three digits."""
     if not (text.isascii() and text.isdigit() and len(text) < 4):
-        raise NotFoundError("There is no such step.")
+        raise NotFoundError("Step not found.")
     return int(text)
 
 

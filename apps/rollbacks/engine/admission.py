@@ -42,6 +42,7 @@ def try_admit(leased_run: LeasedRun) -> bool:
 
 
 def _was_waiting(run: Rollback) -> bool:
+    """Return True if the run's latest queue event shows that it was waiting for another run."""
     queue_events = Event.objects.filter(
         organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk), kind__in=QUEUE_EVENT_KINDS
     )
@@ -49,6 +50,7 @@ def _was_waiting(run: Rollback) -> bool:
 
 
 def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
+    """Start a run that waited in the queue and return True, or cancel it if it is no longer valid."""
     with leased_run.fenced_if_unchanged() as run:
         if reason := _get_cancellation_reason(run):
             transition_run(run, RollbackState.CANCELLED, reason=reason)
@@ -63,9 +65,9 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
 
 def _get_cancellation_reason(run: Rollback) -> str:
     if lifecycle.is_stale(run):
-        return "Production has changed while it waited. Nothing was changed by this run. Propose it again."
+        return "Production changed while this run was queued. Nothing was changed by this run. Create a new proposal."
     if database_now() >= run.question.expires_at:
-        return "What was approved ran out while it waited. Nothing was changed. Propose it again."
+        return "The approval expired while this run was queued. Nothing was changed. Create a new proposal."
     return ""
 
 
@@ -84,12 +86,12 @@ def _supersede(earlier_run: Rollback, run: Rollback) -> bool:
         transition_step(
             step,
             StepState.SKIPPED,
-            message=f"{run.reference} began first. {hold_summary if step is remaining_steps[0] else ''}".strip(),
+            message=f"Superseded by {run.reference}. {hold_summary if step is remaining_steps[0] else ''}".strip(),
         )
     transition_run(
         earlier_run,
         RollbackState.SUPERSEDED,
-        reason=f"Its changes were made. {run.reference} began while it watched. {hold_summary}",
+        reason=f"Changes were applied, but {run.reference} started before monitoring finished. {hold_summary}",
     )
     record_event(
         events.SUPERSEDED,
@@ -110,7 +112,8 @@ def _describe_hold_progress(step: Step) -> str:
     progress = hold_time.parse_progress(step.holding)
     assert progress
     summary = (
-        f"“{step.name}” had held for {format_duration(progress.passed_for)} of {format_duration(progress.required)}."
+        f"“{step.name}” had been passing for {format_duration(progress.passed_for)} of the required "
+        f"{format_duration(progress.required)}."
     )
     latest_readings = " ".join(str(line["text"]) for line in step.proof)
     return f"{summary} {as_sentence(latest_readings)}".strip()

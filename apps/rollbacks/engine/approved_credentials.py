@@ -32,7 +32,7 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
         reason = (
             replacement.operator_message
             if replacement
-            else f"The credentials of “{error}” were replaced. Nothing was sent with them."
+            else f"The credentials for “{error}” were replaced. No request was sent with the new credentials."
         )
         return AskOperator(decision.position, reason)
     return decision

@@ -52,7 +52,7 @@ def get_destructive_blocker(leased_run: LeasedRun, position: int, part: str, jou
     access = leased_run.get_access(planned_step)
     with journal.capture():
         blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
-    return " ".join([*blockers, "Nothing was sent."]) if blockers else ""
+    return " ".join([*blockers, "No request was sent."]) if blockers else ""
 
 
 logger = logging.getLogger(__name__)
@@ -105,9 +105,10 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
         and dict(observation.identity) != dict(expected_identity)
         and not observation.in_progress
     ):
-        prefix = "This is not what the plan was made for"
+        prefix = "The current state does not match the plan"
         stop_reason = (
-            f"{prefix}: {observation.summary} Nothing was sent. Cancel and propose a new rollback, or review the step."
+            f"{prefix}: {observation.summary} No request was sent. Review the step, or cancel and propose a "
+            "new rollback."
         )
     else:
         stop_reason = get_destructive_blocker(leased_run, position, part, journal)
@@ -179,7 +180,7 @@ def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) 
         attempt.state in {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT} for attempt in earlier_attempts
     ):
         return outcome
-    message = "It was refused, and an earlier request had no clear answer. So it is looked at once more."
+    message = "The request was rejected, but an earlier attempt may have succeeded. Checking the current state again."
     return replace(
         outcome,
         kind=OutcomeKind.AMBIGUOUS,
@@ -189,6 +190,7 @@ def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) 
 
 
 def _record_already_satisfied(leased_run: LeasedRun, position: int, part: str, summary: str, journal: Journal) -> None:
+    """Record that a part was already in the desired state, so that no request is sent for it."""
     with leased_run.fenced() as run:
         step = leased_run.steps[position]
         satisfied_parts = step.baseline.get("already", [])
@@ -265,12 +267,12 @@ def _commit_intent(
 def _raise_for_sqlstate(error: DatabaseError) -> None:
     """Translate an error raised by the intent trigger into the engine's exception. Always raises."""
     sqlstate = getattr(error.__cause__, "sqlstate", "") or ""
-    if sqlstate in {"RG001", "RG002"}:
+    if sqlstate in {"RG001", "RG002"}:  # frozen, or the lease was lost
         raise (FrozenError if sqlstate == "RG001" else LeaseLostError) from error
     if sqlstate in {"RG003", "RG004"}:
         raise RunStateChangedError from error
     if sqlstate in {"RG009", "RG018"}:
-        raise DriftError("This step has not been approved. Nothing was sent.") from error
+        raise DriftError("This step has not been approved. No request was sent.") from error
     raise error
 
 
@@ -351,6 +353,7 @@ INDICATOR_STATES = {
 
 
 def _update_indicators(step: Step, attempt: Attempt, outcome: Outcome) -> None:
+    """Update the step's Requested and Accepted progress indicators."""
     now = database_now().isoformat()
     requested, accepted = INDICATOR_STATES[outcome.kind]
     step.lamps = {

@@ -41,6 +41,7 @@ def check_finished_runs() -> int:
 
 
 def _check_run(rollback: Rollback) -> int:
+    """Check each applied part of a finished run for drift. Return the number of drift events recorded."""
     applied_attempts = Attempt.objects.filter(
         rollback=rollback, kind="apply", state__in=sorted(APPLIED_STATES), step__compensated=False
     )
@@ -65,7 +66,7 @@ def _observe_part(rollback: Rollback, step: PlannedStep, part: str) -> Observati
     try:
         return step.provider.observe(step.get_read_access(rollback), step.build_call(part), attempt_context)
     except (ProviderError, DecryptionError, EncryptionKeysError, ObjectDoesNotExist) as error:
-        logger.info("%s cannot be looked at after its end: %s", rollback.reference, error)
+        logger.info("Drift check failed for %s: %s", rollback.reference, error)
         return None
 
 

@@ -59,8 +59,9 @@ def _require_match(local: KeyFingerprints, stored: KnownKeys, *, check_instance:
         raise KeyMismatchError(_format_mismatch(mismatches))
     if check_instance and local.instance != stored.instance:
         raise KeyMismatchError(
-            f"PORTAL_INSTANCE is {local.instance} here and {stored.instance} at the others that use this database, so "
-            f"people would be signed out from page to page. Start with PORTAL_INSTANCE={stored.instance}."
+            f"PORTAL_INSTANCE is {local.instance} on this machine but {stored.instance} on the other machines "
+            "that use this database. Users would be signed out between requests. Set "
+            f"PORTAL_INSTANCE={stored.instance}."
         )
 
 
@@ -103,13 +104,14 @@ def _get_local_fingerprints() -> KeyFingerprints:
 
 def _format_mismatch(mismatches: list[str]) -> str:
     consequences = {
-        "SECRET_KEY": "people would be signed out from page to page",
-        "ENCRYPTION_KEYS": "stored credentials could not be opened",
+        "SECRET_KEY": "users would be signed out between requests",
+        "ENCRYPTION_KEYS": "stored credentials could not be decrypted",
     }
     consequence_text = " and ".join(consequences[name] for name in mismatches)
     return (
-        f"This database is used with another {' and other '.join(mismatches)}: {consequence_text}. "
-        "Bring them over from the machine that was there first: copy `keys` in its data directory to "
-        f"{settings.DATA_DIR / 'keys'}, or set the same variables. If they were changed on purpose, run "
-        f"`{settings.CALLED('portal prepare --new-keys')}` once, and bring them to every other machine."
+        f"This database was set up with different values for {' and '.join(mismatches)}, so "
+        f"{consequence_text}. Copy `keys` from the original machine's data directory to "
+        f"{settings.DATA_DIR / 'keys'}, or set the same environment variables. If you changed the keys "
+        f"intentionally, run `{settings.CALLED('portal prepare --new-keys')}` once and copy them to every "
+        "other machine."
     )

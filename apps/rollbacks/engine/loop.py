@@ -110,7 +110,7 @@ def advance(rollback_id: UUID) -> bool:
         wake_in = NO_DELAY
     except ApplicationError as conflict:
         # A user changed the run between our read and our write. Retry without any cached state.
-        logger.info("%s moved on while it was advanced: %s", rollback_id, conflict)
+        logger.info("Rollback %s was modified concurrently; retrying: %s", rollback_id, conflict)
         wake_in = CONFLICT_RETRY_SECONDS
     except Exception as error:
         # A DataError would recur on every retry. After other database errors, recovery resumes from the stored state.
@@ -120,9 +120,11 @@ def advance(rollback_id: UUID) -> bool:
             return True
         if is_resource_exhaustion(error):
             connection.close()  # a query may have been interrupted
-            logger.warning("%s waits %s s: this machine is exhausted (%s).", rollback_id, ERROR_RETRY_SECONDS, error)
+            logger.warning(
+                "Rollback %s will retry in %ss: out of system resources (%s).", rollback_id, ERROR_RETRY_SECONDS, error
+            )
         else:
-            logger.exception("Advancing %s met something unforeseen; a person is asked.", rollback_id)
+            logger.exception("Unexpected error while advancing rollback %s; escalating to an operator.", rollback_id)
             try:
                 wake_in = _escalate_internal_error(lease, error)
             except LeaseLostError:
@@ -141,7 +143,7 @@ def _escalate_internal_error(lease: Lease, error: Exception) -> float | None:
     error_text = str(error) if isinstance(error, ProviderError | DecryptionError) else type(error).__name__
     with fenced(lease) as run:
         if run.state in {RollbackState.RUNNING, RollbackState.CANCELLING}:
-            reason = f"The portal could not continue: {error_text}. The run is stopped until somebody decides."
+            reason = f"The run stopped because of an internal error: {error_text}. Operator action is required."
             run_end.mark_needs_operator(run, run_end.get_current_step(run), reason)
         needs_operator = run.state == RollbackState.NEEDS_OPERATOR
     has_open_attempt = Attempt.objects.filter(
@@ -151,6 +153,7 @@ def _escalate_internal_error(lease: Lease, error: Exception) -> float | None:
 
 
 def _advance_once(leased_run: LeasedRun) -> None:
+    """Reload the run, then admit it from the queue or execute the scheduler's next decision."""
     leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
     now = leased_run.refresh()
     run = leased_run.rollback
@@ -164,6 +167,7 @@ def _advance_once(leased_run: LeasedRun) -> None:
 
 
 def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
+    """Execute one scheduler decision. Raises `StopAdvancingError` if the run must wait."""
     match approved_credentials.guard_decision(leased_run, decision):
         case Reconcile(position):
             _stop_if_delayed(reconciler.reconcile(leased_run, position))
@@ -207,6 +211,7 @@ def _stop_if_delayed(delay_seconds: float) -> None:
 
 
 def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> None:
+    """Send one part of a step or of its undo, handling drift, freezes and concurrent state changes."""
     try:
         if kind == "apply":
             attempts.observe_and_send(leased_run, position, part)

@@ -58,7 +58,9 @@ def evaluate_observations(
     """
     latest_at, latest = observations[-1]
     if latest.seen is ObservedState.DESIRED:
-        return ReconcileVerdict(AttemptState.RECONCILED_APPLIED, f"It worked after all: {latest.summary}")
+        return ReconcileVerdict(
+            AttemptState.RECONCILED_APPLIED, f"Confirmed that the request succeeded: {latest.summary}"
+        )
     settles_in = (quiet_since + timedelta(seconds=action.settle_seconds) - latest_at).total_seconds()
     if action.call_seconds and settles_in > 0:
         return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))  # it may still be finishing
@@ -66,26 +68,29 @@ def evaluate_observations(
         action.idempotency_class is IdempotencyClass.UNREPEATABLE or latest.seen is ObservedState.UNREADABLE
     ):
         return ReconcileVerdict(
-            AttemptState.CONFLICT, f"{rejection} Nobody can see whether the earlier request had worked."
+            AttemptState.CONFLICT, f"{rejection} Could not determine whether the earlier request succeeded."
         )
     if action.idempotency_class is IdempotencyClass.UNREPEATABLE:
         return ReconcileVerdict(
-            AttemptState.CONFLICT, "Nobody can see whether it worked, and it must not be sent twice."
+            AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
         )
     if action.idempotency_class is IdempotencyClass.KEYED and latest.seen is ObservedState.UNREADABLE:
         # No failure was observed and the request may have worked, so it is not marked as not applied.
         return ReconcileVerdict(
-            AttemptState.CONFLICT, "It is asked again with the same key, which counts once.", retryable=True
+            AttemptState.CONFLICT,
+            "Retrying with the same idempotency key, so the change is applied at most once.",
+            retryable=True,
         )
     if latest.seen is ObservedState.UNREADABLE or latest.in_progress:
         if latest_at - quiet_since > unreadable_timeout:
             return ReconcileVerdict(
                 AttemptState.CONFLICT,
-                f"For {format_duration(unreadable_timeout)} it could not be seen whether it worked. {latest.summary}",
+                f"Could not determine within {format_duration(unreadable_timeout)} whether the request "
+                f"succeeded. {latest.summary}",
             )
         return ReconcileVerdict(poll_in_seconds=2.0)
     if attempt_baseline and dict(latest.identity) != attempt_baseline:
-        return ReconcileVerdict(AttemptState.CONFLICT, f"Something else changed it meanwhile: {latest.summary}")
+        return ReconcileVerdict(AttemptState.CONFLICT, f"The resource was changed outside this run: {latest.summary}")
     settled_times = [
         observed_at
         for observed_at, observation in observations
@@ -93,12 +98,12 @@ def evaluate_observations(
     ]
     if len(settled_times) >= 2 and rejection:
         return ReconcileVerdict(
-            AttemptState.RECONCILED_NOT_APPLIED, f"{rejection} The earlier request had not worked either."
+            AttemptState.RECONCILED_NOT_APPLIED, f"{rejection} The earlier request also had no effect."
         )
     if len(settled_times) >= 2:
         return ReconcileVerdict(
             AttemptState.RECONCILED_NOT_APPLIED,
-            f"Everything is as it was before, so it is sent again: {latest.summary}",
+            f"The request had no effect and will be retried: {latest.summary}",
             retryable=True,
         )
     return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
@@ -159,7 +164,7 @@ def _mark_ambiguous(leased_run: LeasedRun, call_seconds: float) -> None:
     with leased_run.fenced() as run:
         attempt = _get_open_attempt(leased_run)
         if attempt.state == AttemptState.IN_FLIGHT:
-            message = "The worker stopped before the answer was written down."
+            message = "The worker stopped before the response was recorded."
             attempt.evidence = {
                 **attempt.evidence,
                 "quiet_since": _get_latest_send_time(attempt, call_seconds).isoformat(),
@@ -215,6 +220,7 @@ def _get_unreadable_timeout(step: Step) -> timedelta:
 
 
 def _collect_observations(attempt: Attempt, latest: Observation) -> list[tuple[datetime, Observation]]:
+    """Return the observations stored on the attempt, followed by the latest one."""
     earlier = [
         (
             datetime.fromisoformat(entry["at"]),

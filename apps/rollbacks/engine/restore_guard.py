@@ -28,9 +28,10 @@ from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
 
+# `halt_as_copy` finds existing freezes by the text before the parenthesis, so that text must not change.
 RESTORE_MESSAGE = (
-    "The database was restored or taken over ({before} → {now}), so it may not know of everything that was sent. "
-    "Compare the providers and the anchors with what stands here, then allow rollbacks again."
+    "The database was restored or taken over ({before} → {now}), so records of sent requests may be missing. "
+    "Compare its data with your providers and audit log anchors, then lift the rollback freeze."
 )
 ANCHOR_GAP_SEPARATOR = " behind its anchors "
 CLUSTER_IDENTITY_SQL = """SELECT (SELECT system_identifier FROM pg_control_system())::text
@@ -138,6 +139,7 @@ def _halt_all_runs(reason: str) -> None:
 
 
 def _freeze_all_organisations(reason: str) -> None:
+    """Freeze rollbacks everywhere, unless every organisation already has an active freeze with this reason."""
     frozen_ids = Freeze.objects.active().filter(reason=reason).values("organisation_id")
     organisation = Organisation.objects.exclude(pk__in=frozen_ids).order_by("pk").first()
     if organisation:

@@ -131,9 +131,9 @@ def _close_running_steps(leased_run: LeasedRun) -> None:
         if any(
             attempt.position == step.position and attempt.state in APPLIED_STATES for attempt in leased_run.attempts
         ):
-            transition_step(step, StepState.FAILED, message="The run ended before all of it was done.")
+            transition_step(step, StepState.FAILED, message="The run ended with this step partially completed.")
         else:
-            transition_step(step, StepState.PENDING, message="The run ended before it was done.")
+            transition_step(step, StepState.PENDING, message="The run ended before this step completed.")
 
 
 def _handle_success(run: Rollback) -> None:
@@ -167,6 +167,7 @@ def makes_target_live(run: Rollback) -> bool:
 
 
 def _handle_halt(run: Rollback, reason: str) -> None:
+    """After a failed or cancelled run, open the post-rollback checklist and stop the incident's recovery."""
     if run.steps.filter(started_at__isnull=False).exists():
         checklists.open_documentation_checklist(run)
     if run.kind == "rollback":
@@ -174,7 +175,7 @@ def _handle_halt(run: Rollback, reason: str) -> None:
 
 
 def describe_effects(steps: list[Step]) -> str:
-    """Summarise the run's effects: "Done: steps 1, 2. Unclear: step 4. Not done: steps 5–7."."""
+    """Summarise the run's effects: "Completed: steps 1, 2. Outcome unknown: step 4. Not completed: steps 5–7."."""
     return " ".join(f"{label.capitalize()}: {steps_text}." for label, steps_text, _ in summarise_effects(steps).facts)
 
 

@@ -25,10 +25,10 @@ from rollback_portal.sdk.contract import CallProgress
 MAX_PROGRESS_LINES = 3
 
 
-CANCELLED_MESSAGE = "Its rollback was cancelled."
+CANCELLED_MESSAGE = "The rollback was cancelled."
 
 
-LEASE_LOST_MESSAGE = "This worker no longer holds its rollback."
+LEASE_LOST_MESSAGE = "This worker lost its lease on the rollback."
 
 
 class SupervisedCall(CallProgress):
@@ -132,6 +132,7 @@ class SendPermit:
         return True
 
     def _is_still_allowed(self) -> bool:
+        """Return True if this worker still holds the run, the run may send requests and no freeze applies."""
         states = ["running", "cancelling"] if self.is_cleanup else ["running"]
         leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
         is_blocked = Q(frozen=True)

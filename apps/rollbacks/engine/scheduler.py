@@ -68,6 +68,7 @@ def fail_if_optional(step: StepSnapshot | Step, decision: Decision) -> Decision:
 
 
 def _decide_pause(run: RunSnapshot, now: datetime) -> Decision:
+    """Pause the run, but first verify any step that cannot be interrupted."""
     if run.state == RollbackState.PAUSED:
         return Idle()
     success = Finish(RollbackState.SUCCEEDED)
@@ -80,6 +81,7 @@ def _decide_pause(run: RunSnapshot, now: datetime) -> Decision:
 
 
 def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
+    """Cancel the run once accepted requests are verified and active toggles are turned off."""
     for step in run.steps:
         if step.state == StepState.VERIFYING or _awaits_verification(step, now):
             return Verify(step.position)
@@ -102,6 +104,7 @@ def _awaits_verification(step: StepSnapshot, now: datetime) -> bool:
 
 
 def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
+    """Return the action for the first unfinished step, or finish the run if none is left."""
     for step in run.steps:
         if step.state in (StepState.SUCCEEDED, StepState.SKIPPED):
             continue
@@ -136,7 +139,7 @@ def _finish_after_cleanup(run: RunSnapshot, now: datetime, finish: Finish) -> De
     if step is None:
         return finish
     if step.state == StepState.FAILED:
-        return AskOperator(step.position, f"“{step.turns_off}” is still on. {step.message}".strip())
+        return AskOperator(step.position, f"“{step.turns_off}” is still enabled. {step.message}".strip())
     return _decide_for_step(step, now)
 
 
@@ -151,13 +154,13 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
     if step.state == StepState.VERIFYING or step.kind == "check":
         return Verify(step.position)
     if step.kind == "human":
-        return AskOperator(step.position, f"Do step {step.position} by hand: {step.name}")
+        return AskOperator(step.position, f"Complete step {step.position} manually: {step.name}")
     return _decide_next_part(step, now)
 
 
 def _request_manual_comparison(step: StepSnapshot) -> Decision:
     """Escalate a row count check that has no baseline, since retrying cannot help."""
-    reason = f"The rows could not be counted before the run: {step.uncounted} Compare them by hand."
+    reason = f"Could not record row counts before the run: {step.uncounted} Compare the counts manually."
     return fail_if_optional(step, AskOperator(step.position, reason))
 
 
@@ -172,6 +175,7 @@ def _decide_step_start(step: StepSnapshot) -> Decision:
 
 
 def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
+    """Return the action for the step's first unapplied part, or verify the step if all parts are applied."""
     for part in step.parts:
         if part in step.already or any(attempt.state in APPLIED_STATES for attempt in step.attempts.get(part, ())):
             continue
@@ -187,6 +191,10 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
 def _decide_attempt(
     step: StepSnapshot, attempts: Sequence[AttemptSnapshot], now: datetime, send: Send | Undo
 ) -> Decision:
+    """Decide whether to send, wait, fail or escalate, based on a part's last attempt.
+
+    Attempts up to `step.allowed_after` precede an operator's retry and do not count.
+    """
     last_attempt = attempts[-1] if attempts else None
     if last_attempt is None or last_attempt.number <= step.allowed_after:
         return send
@@ -200,7 +208,9 @@ def _decide_attempt(
     attempt_count = last_attempt.number - step.allowed_after
     if attempt_count >= step.max_attempts:
         return AskOperator(
-            step.position, f"{last_attempt.message} It was tried {attempt_count} times. The portal does not try again."
+            step.position,
+            f"{last_attempt.message} Automatic retries stopped after {attempt_count} "
+            f"attempt{'' if attempt_count == 1 else 's'}.",
         )
     if last_attempt.retry_at and now < last_attempt.retry_at:
         return Wait(last_attempt.retry_at)
@@ -217,6 +227,7 @@ def _has_effect(attempts: Sequence[AttemptSnapshot]) -> bool:
 
 
 def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
+    """Undo the applied steps in reverse order, then fail the run."""
     for step in sorted(run.steps, key=lambda step: -step.position):
         if not _needs_undo(step):
             continue
@@ -276,6 +287,7 @@ def is_cleanup_needed(cleanup_step: StepSnapshot, steps: Sequence[StepSnapshot])
 
 
 def _may_be_on(step: StepSnapshot) -> bool:
+    """Return True if the step turned its toggle on, or may have."""
     if not step.turns_on or step.compensated:
         return False
     if step.state == StepState.SUCCEEDED or (step.kind == "human" and step.state in STARTED_MANUAL_STATES):

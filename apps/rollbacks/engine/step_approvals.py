@@ -68,7 +68,7 @@ def grant(approval_request: Question, by: Person | System) -> None:
         or step.question_id != approval_request.pk
     ):
         raise ApplicationError(
-            f"{rollback.reference} has gone on without this question. Nothing was changed; read it again.",
+            f"This approval request no longer applies to {rollback.reference}. Nothing was changed. Reload the page.",
             state=rollback.state,
         )
     step.agreement, step.message = StepApprovalState.GRANTED, ""
@@ -88,12 +88,12 @@ def grant(approval_request: Question, by: Person | System) -> None:
 def reject(approval_request: Question, by: Person) -> None:
     """Stop before the step because an approver rejected it. An operator decides how to continue."""
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
-    _mark_not_approved(approval_request, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
+    _mark_not_approved(approval_request, by, f"Rejected by {by.name}: “{note}”" if note else f"Rejected by {by.name}.")
 
 
 def expire(approval_request: Question) -> None:
     """Stop before the step because its approval request expired."""
-    _mark_not_approved(approval_request, SYSTEM, "Nobody decided in time.")
+    _mark_not_approved(approval_request, SYSTEM, "The approval request expired.")
 
 
 def stop_withdrawn_steps() -> int:
@@ -108,7 +108,7 @@ def stop_withdrawn_steps() -> int:
     for step in withdrawn_steps:
         assert step.question is not None  # filtered by the request's state
         with transaction.atomic():
-            _mark_not_approved(step.question, SYSTEM, "The request was withdrawn.")
+            _mark_not_approved(step.question, SYSTEM, "The approval request was withdrawn.")
     return len(withdrawn_steps)
 
 
@@ -118,9 +118,7 @@ def get_approval_facts(approval_request: Question) -> list[Fact]:
     steps = list(step.rollback.steps.prefetch_related("attempts"))
     spec = load_planned_steps(step.rollback)[step.position].spec
     applied_range = format_ranges(summarise_effects(steps).applied)
-    action_facts = (
-        [] if step.kind == "gate" else [Fact("What it does", f"{get_executor_name(spec)}: {describe_step(spec)}")]
-    )
+    action_facts = [] if step.kind == "gate" else [Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}")]
     if undo := spec.get("undo"):
         action_facts.append(Fact("Undo", undo))
     completed_actions = [
@@ -132,12 +130,12 @@ def get_approval_facts(approval_request: Question) -> list[Fact]:
     return [
         *action_facts,
         Fact(
-            "Done so far",
-            f"Step{'' if applied_range.isdigit() else 's'} {applied_range}" if applied_range else "Nothing",
+            "Completed steps",
+            f"Step{'' if applied_range.isdigit() else 's'} {applied_range}" if applied_range else "None",
         ),
         *([Fact("Last result", last_action.message)] if last_action and last_action.message else []),
-        Fact("If you approve", "The run continues at once."),
-        Fact("If you reject", "This step sends nothing. Somebody decides what happens next."),
+        Fact("If you approve", "The run continues immediately."),
+        Fact("If you reject", "This step does not run, and an operator decides how to proceed."),
     ]
 
 
@@ -180,6 +178,7 @@ def _lock_run_and_get_step(approval_request: Question) -> tuple[Rollback, Step]:
 
 
 def _mark_not_approved(approval_request: Question, by: Person | System, explanation: str) -> None:
+    """Record that the step was not approved and escalate to an operator. Ignores outdated approval requests."""
     rollback, step = _lock_run_and_get_step(approval_request)
     is_current_request = step.agreement == StepApprovalState.ASKED and step.question_id == approval_request.pk
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:

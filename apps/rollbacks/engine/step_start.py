@@ -68,7 +68,7 @@ def _describe_approvers(step: Step) -> str:
     assert step.question is not None
     approving_votes = step.question.votes.filter(decision="approve").select_related("person").order_by("cast_at")
     names = join_names([vote.person.name for vote in approving_votes], "and")
-    return f"{names} approved." if names else f"{step.question.requester.name} let it pass alone, under break-glass."
+    return f"Approved by {names}." if names else f"Self-approved by {step.question.requester.name} using break-glass."
 
 
 def _mark_started(run: Rollback, step: Step) -> None:

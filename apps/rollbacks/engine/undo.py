@@ -36,14 +36,8 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         leased_run.write_log_lines(journal, position)
         if verification.proof is VerificationStatus.SATISFIED:
             _mark_compensated(run, step, verification)
-            if restored_release := next(
-                (
-                    deployment
-                    for call in calls.values()
-                    if (deployment := _find_restored_release(run, planned_step, call))
-                ),
-                None,
-            ):
+            restored_releases = (_find_restored_release(run, planned_step, call) for call in calls.values())
+            if restored_release := next(filter(None, restored_releases), None):
                 served_release.record_restored_release(run, restored_release)
             return 0.0
         if step.undo_until is None:
@@ -119,7 +113,7 @@ def _mark_compensated(run: Rollback, step: Step, verification: Verification) -> 
 def _describe_unverified_undo(planned_step: PlannedStep, verification: Verification) -> str:
     """Explain that the undo was accepted, but production is unchanged or cannot be read."""
     return (
-        f"{get_executor_name(planned_step.spec)} accepted to undo step {planned_step.position}, "
-        "but the change back is not seen. "
-        f"{as_sentence(verification.message)} Undo it by hand, then let the portal look again; or cancel, and it stays."
+        f"{get_executor_name(planned_step.spec)} accepted the request to undo step {planned_step.position}, "
+        f"but the undo could not be verified. {as_sentence(verification.message)} Undo the step manually and "
+        "check again, or cancel the run to leave the change in place."
     )

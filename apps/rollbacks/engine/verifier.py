@@ -72,9 +72,8 @@ def _record_verification(
         begin_next_step(leased_run)
         failpoint("verified")
         return 0.0
-    if verification.proof is VerificationStatus.VIOLATED and (
-        step.kind == "action" or verification.counts
-    ):  # lost rows do not come back
+    # Other checks are polled until they time out, but a failed row count is final: lost rows do not come back.
+    if verification.proof is VerificationStatus.VIOLATED and (step.kind == "action" or verification.counts):
         _mark_failed(run, step, verification.message)
         return 0.0
     seconds_left = _get_seconds_left(step, _get_timeout_start(leased_run, position))
@@ -119,7 +118,7 @@ def _update_hold_progress(
         _mark_failed(
             run,
             step,
-            f"It did not hold for {format_duration(progress.required)} without a break. {verification.message}",
+            f"The check did not pass continuously for {format_duration(progress.required)}. {verification.message}",
         )
         return 0.0
     if progress.passing_since and not (previous and previous.passing_since):
@@ -158,7 +157,7 @@ def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Jo
     """Check whether the public URL serves this deployment."""
     with journal.capture():
         serving_result = check_serving(rollback.environment, deployment)
-    journal.add_line(f"public address: {serving_result.text}")
+    journal.add_line(f"public URL: {serving_result.text}")
     status = VerificationStatus.SATISFIED if serving_result.proof == "satisfied" else VerificationStatus.NOT_YET
     mark = "done" if status is VerificationStatus.SATISFIED else "running"
     return Verification(
@@ -180,7 +179,7 @@ def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, jo
 def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     """Combine per-part results. The worst status wins; all readings are kept."""
     if not verifications:
-        return Verification(VerificationStatus.SATISFIED, "There was nothing to change.")
+        return Verification(VerificationStatus.SATISFIED, "No changes were needed.")
     worst_first = [VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
     worst = min(verifications, key=lambda verification: worst_first.index(verification.proof))
     readings = tuple(
@@ -204,6 +203,7 @@ def _get_default_reading(verification: Verification) -> tuple[str, str]:
 
 
 def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
+    """Run a check step once, through its provider or against a URL."""
     if provider_checks.is_provider_check(planned_step):
         access = leased_run.get_access(planned_step)
         leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)
@@ -266,7 +266,7 @@ def _handle_timeout(run: Rollback, step: Step, message: str) -> None:
     if step.kind == "check" or step.on_failure == "continue":
         _mark_failed(run, step, message)
         return
-    transition_step(step, StepState.UNKNOWN, message=f"It was accepted, but its effect was not seen in time. {message}")
+    transition_step(step, StepState.UNKNOWN, message=f"The request was accepted, but verification timed out. {message}")
     _record_step_result(events.STEP_OBSERVED, run, step)
 
 

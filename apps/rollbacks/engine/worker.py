@@ -1,6 +1,6 @@
-"""The loop of every worker process: show that it lives, advance what is due, and do the periodic work.
+"""The loop of every worker process: write heartbeats, advance due runs and run periodic tasks.
 
-It needs only Postgres: without Celery's broker it goes on.
+It depends only on Postgres and keeps working if the Celery broker is down.
 """
 
 from __future__ import annotations
@@ -123,11 +123,11 @@ class Poller:
                 self.database_verified = False
                 log_database_error(logger, error, "Polling for due rollbacks")
             except known_keys.KeyMismatchError as mismatch:
-                logger.critical("%s This worker ends.", mismatch)
+                logger.critical("%s Shutting down this worker.", mismatch)
                 os.kill(os.getpid(), signal.SIGTERM)
                 return
             except Exception:  # otherwise the worker would look alive but do nothing
-                logger.exception("The poll met something unforeseen; it goes on.")
+                logger.exception("Unexpected error while polling for due rollbacks; retrying.")
             finally:
                 connections.close_all()
             self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - (time.monotonic() - started_at)))
@@ -148,7 +148,7 @@ class Poller:
         try:
             self.executor.submit(self._advance_run, rollback_id)
         except RuntimeError as error:  # cannot start a thread; the run stays due
-            logger.warning("%s waits: %s.", rollback_id, error)
+            logger.warning("Could not schedule rollback %s: %s.", rollback_id, error)
             with self.lock:
                 self.busy_run_ids.discard(rollback_id)
 
@@ -158,7 +158,7 @@ class Poller:
         except DatabaseError as error:
             log_database_error(logger, error, f"Advancing rollback {rollback_id}")
         except Exception:
-            logger.exception("%s could not be taken up; the poll tries again.", rollback_id)
+            logger.exception("Could not advance rollback %s; retrying on the next poll.", rollback_id)
         finally:
             with self.lock:
                 self.busy_run_ids.discard(rollback_id)
@@ -169,9 +169,9 @@ class Poller:
             try:
                 task.function()
             except DatabaseError as error:
-                log_database_error(logger, error, f"The periodic task “{task.name}”")
+                log_database_error(logger, error, f"Periodic task “{task.name}”")
             except Exception:
-                logger.exception("The periodic task “%s” failed; retrying in %s s.", task.name, task.interval_seconds)
+                logger.exception("Periodic task “%s” failed; retrying in %ss.", task.name, task.interval_seconds)
             finally:
                 connections.close_all()
             self.stopping.wait(task.interval_seconds)

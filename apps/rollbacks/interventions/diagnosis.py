@@ -28,24 +28,24 @@ T = TypeVar("T")
 READING_TIMEOUT_SECONDS = 5.0
 MAX_READINGS = 5
 OBSERVATION_LABELS = {
-    ObservedState.DESIRED: ("passed", "as wanted"),
-    ObservedState.OTHER: ("unknown", "not as wanted"),
-    ObservedState.UNREADABLE: ("unknown", "cannot be told"),
+    ObservedState.DESIRED: ("passed", "as expected"),
+    ObservedState.OTHER: ("unknown", "mismatch"),
+    ObservedState.UNREADABLE: ("unknown", "unknown"),
 }
 CHECK_LABELS = {
-    True: ("passed", "as wanted"),
-    False: ("failed", "not as wanted"),
-    None: ("unknown", "cannot be told"),
+    True: ("passed", "as expected"),
+    False: ("failed", "mismatch"),
+    None: ("unknown", "unknown"),
 }
 ATTEMPT_LABELS = {
     "succeeded": ("passed", "was accepted"),
-    "reconciled_applied": ("passed", "was seen to have worked"),
-    "rejected": ("failed", "was refused"),
+    "reconciled_applied": ("passed", "was confirmed as applied"),
+    "rejected": ("failed", "was rejected"),
     "not_sent": ("passed", "was not sent"),
-    "reconciled_not_applied": ("passed", "was seen not to have worked"),
-    "ambiguous": ("unknown", "got no clear answer"),
-    "conflict": ("unknown", "cannot be told to have worked or not"),
-    "in_flight": ("running", "is under way"),
+    "reconciled_not_applied": ("passed", "was confirmed as not applied"),
+    "ambiguous": ("unknown", "had no conclusive response"),
+    "conflict": ("unknown", "has an unknown outcome"),
+    "in_flight": ("running", "is in progress"),
 }
 
 
@@ -75,9 +75,9 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
     attempts = list(step.attempts.all())
     findings += [_describe_attempt(attempt, rollback) for attempt in attempts]
     if not attempts:
-        findings.append(Finding("passed", "Nothing has been sent for this step."))
+        findings.append(Finding("passed", "No request has been sent for this step."))
     elif _has_no_resends(attempts):
-        findings.append(Finding("passed", "Nothing was sent a second time."))
+        findings.append(Finding("passed", "No request was sent twice."))
     if step.message and step.message not in {attempt.message for attempt in attempts}:
         findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
     findings += [
@@ -120,7 +120,7 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     try:
         access = planned_step.get_read_access(rollback)
     except ObjectDoesNotExist:
-        return [_build_unreadable_reading(f"The connection to {get_executor_name(planned_step.spec)} is gone.")]
+        return [_build_unreadable_reading(f"The {get_executor_name(planned_step.spec)} connection no longer exists.")]
     except (DecryptionError, EncryptionKeysError) as error:
         return [_build_unreadable_reading(str(error))]
     if step.kind == "check":
@@ -167,7 +167,7 @@ def _fetch_with_timeout(
             readings.append(to_reading(future.result(max(0.0, deadline - timezone.now().timestamp()))))
         except FutureTimeoutError:
             readings.append(
-                _build_unreadable_reading(f"{source_name} did not answer within {READING_TIMEOUT_SECONDS:.0f} s.")
+                _build_unreadable_reading(f"{source_name} did not respond within {READING_TIMEOUT_SECONDS:.0f}s.")
             )
     pool.shutdown(wait=False, cancel_futures=True)
     return readings
@@ -188,7 +188,7 @@ def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str
 
 def _read_url_check(rollback: Rollback, planned_step: PlannedStep) -> Reading:
     check_result = error_baseline.run_url_check(rollback, planned_step.spec["check"])
-    mark, meaning = ("passed", "as wanted") if check_result.ok else ("failed", "not as wanted")
+    mark, meaning = CHECK_LABELS[bool(check_result.ok)]
     return Reading(timezone.now(), check_result.message, mark, meaning, is_live=True)
 
 
@@ -201,7 +201,7 @@ def _build_reading(
 
 
 def _build_unreadable_reading(text: str) -> Reading:
-    return Reading(timezone.now(), text, "unknown", "cannot be told", is_live=True)
+    return Reading(timezone.now(), text, "unknown", "unknown", is_live=True)
 
 
 def _describe_earlier_steps(rollback: Rollback, step: Step) -> Finding:
@@ -211,18 +211,18 @@ def _describe_earlier_steps(rollback: Rollback, step: Step) -> Finding:
         if earlier_step.position < step.position and earlier_step.state == "succeeded"
     ]
     if not done_positions:
-        return Finding("passed", "No step before it has changed anything.")
+        return Finding("passed", "No earlier step made any changes.")
     text = (
-        f"Step {done_positions[0]} is done and checked."
+        f"Step {done_positions[0]} completed and was verified."
         if len(done_positions) == 1
-        else f"Steps {done_positions[0]} to {done_positions[-1]} are done and checked."
+        else f"Steps {done_positions[0]} to {done_positions[-1]} completed and were verified."
     )
     return Finding("passed", text)
 
 
 def _describe_attempt(attempt: Attempt, rollback: Rollback) -> Finding:
     mark, outcome_text = ATTEMPT_LABELS.get(attempt.state, ("unknown", attempt.get_state_display().lower()))
-    label = f"Request {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
+    label = f"Attempt {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
     return Finding(
         mark, f"{label} {outcome_text}. {format_with_versions(attempt.message, rollback)}".strip(), attempt.intended_at
     )
@@ -237,4 +237,4 @@ def get_source_name(step: Step) -> str:
     """Return the name of the provider or URL that the step reads, for the heading of its readings."""
     if step.provider:
         return registry.get_provider(step.provider).name
-    return "the public address" if step.kind == "check" else ""
+    return "the public URL" if step.kind == "check" else ""

@@ -13,7 +13,7 @@ from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState
 from apps.timeline.audit_log import record_event
 
-DEFAULT_REASON = "The new credentials are right."
+DEFAULT_REASON = "New credentials confirmed."
 
 
 def accept(rollback: Rollback, position: int, *, by: Person, reason: str, open_requests: Any) -> Step | None:
@@ -56,7 +56,7 @@ def is_only_blocker(rollback: Rollback, position: int) -> bool:
 def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: Any) -> Step:
     step = Step.objects.get(rollback=rollback, position=position)
     reset_for_retry(step)
-    step_requests.withdraw(open_requests, by=by, reason=f"step {position} goes on with the new credentials")
+    step_requests.withdraw(open_requests, by=by, reason=f"step {position} resumed with the new credentials")
     resume_run(rollback)
     return step
 

@@ -40,7 +40,7 @@ from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 STUCK_STATES = {"unknown", "failed"}
 
 
-NO_SECOND_APPROVER_MESSAGE = "Nobody else here may approve. Give a second person a role that may decide."
+NO_SECOND_APPROVER_MESSAGE = "No other user can approve this. Assign an operator role to a second user."
 
 
 @dataclass(frozen=True)
@@ -62,19 +62,17 @@ def list_options(rollback: Rollback, step: Step, person: Person) -> list[StepOpt
     permission = permissions.may_operate(person, rollback)
     denial_reason = "" if permission else permission.reason
     if not denial_reason and not needs_decision(rollback, step) and not is_in_hold_period(rollback, step):
-        denial_reason = f"Step {step.position} is {step.get_state_display().lower()}, so there is nothing to decide."
+        denial_reason = f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
     if is_in_hold_period(rollback, step):
         choices = [_build_skip_option(rollback, step, denial_reason)]
     elif awaits_resume(rollback, step):
         choices = _list_resume_options(rollback, step, denial_reason)
     elif is_approval_denied(step):
         choices = _list_unapproved_step_options(rollback, step, denial_reason)
+    elif step.kind == "human":
+        choices = _list_manual_step_options(rollback, step, denial_reason)
     else:
-        choices = (
-            _list_manual_step_options(rollback, step, denial_reason)
-            if step.kind == "human"
-            else _list_automated_step_options(rollback, step, denial_reason)
-        )
+        choices = _list_automated_step_options(rollback, step, denial_reason)
     if replacement := find_replacement(rollback, step.position) if rollback.state == "needs_operator" else None:
         choices = [
             _build_credentials_option(rollback, step, person, replacement),
@@ -92,11 +90,11 @@ def _build_credentials_option(
     if permission and not operate_permission and not is_only_blocker(rollback, step.position):
         permission = operate_permission
     return StepOption(
-        "retry",
-        "Continue with the new credentials",
-        f"The run goes on with step {step.position}, and acts by “{replacement.connection.name}” as it is now.",
-        "Somebody who may approve and did not replace them",
-        "" if permission else permission.reason,
+        name="retry",
+        title="Continue with new credentials",
+        text=f"The run resumes at step {step.position} using the current credentials for “{replacement.connection.name}”.",
+        who="An approver who did not replace the credentials",
+        why_not="" if permission else permission.reason,
         icon="play",
     )
 
@@ -128,15 +126,16 @@ def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
 
 
 def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
-    provider_name = registry.get_provider(step.provider).name if step.provider else "the address"
+    """Return the options for an action or check step: check again, retry, mark as done or skip."""
+    provider_name = registry.get_provider(step.provider).name if step.provider else "the URL"
     operator_count = len(list_operators(rollback))
     adoption_approvers, adoption_denial = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
     return [
         StepOption(
             "look",
-            f"Ask {provider_name} again",
-            "Reads once more what it says now. Changes nothing and decides nothing.",
-            "You alone · a few seconds",
+            f"Check {provider_name} again",
+            "Fetches the current state without changing anything.",
+            "No approval needed · takes a few seconds",
             read_only=True,
             icon="refresh-cw",
         ),
@@ -144,8 +143,8 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
         StepOption(
             "adoption",
             f"Mark step {step.position} as done",
-            "The run continues with the next step. The audit log says “not verified”, and keeps what the portal reads "
-            "at that moment.",
+            "The run continues with the next step. The audit log records this step as unverified, along with "
+            "its current state.",
             adoption_approvers,
             denial_reason or adoption_denial,
             evidence=True,
@@ -163,13 +162,13 @@ def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operato
     if policy_decision.name != default_rule.name:
         return (
             (
-                f"{describe_requirement(policy_decision.demand, get_role_names(rollback.organisation_id))}: "
-                f"“{policy_decision.name}” asks for it"
+                f"{describe_requirement(policy_decision.demand, get_role_names(rollback.organisation_id))}, "
+                f"as required by “{policy_decision.name}”"
             ),
             "",
         )
     return (
-        f"You, and one more of the {operator_count} people who can decide",
+        f"You and one other operator ({operator_count} in total)",
         NO_SECOND_APPROVER_MESSAGE if operator_count < 2 else "",
     )
 
@@ -189,38 +188,41 @@ def _build_retry_option(
             denial_reason or approver_denial,
             icon="play",
         )
-    return StepOption("retry", f"Continue with step {step.position}", text, "You alone", denial_reason, icon="play")
+    return StepOption("retry", f"Retry step {step.position}", text, "No approval needed", denial_reason, icon="play")
 
 
 def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_duplicate: bool) -> str:
     """Explain what a retry sends and whether it is safe, based on the step's progress and idempotency class."""
     if step.kind == "check":
-        source = provider_name if step.provider else "The address"
-        return f"{source} is asked again until it answers as wanted or the time is over. Reads only."
+        source = provider_name if step.provider else "the URL"
+        return f"Polls {source} until the check passes or times out. Read-only."
     if may_duplicate:
         return (
-            "The same request is sent once more, and nobody can see whether the first one worked. "
-            "If it did, its effect happens twice."
+            "Resends the same request. The outcome of the first request is unknown; if it succeeded, the "
+            "change will be applied twice."
         )
     if step.applied_at:
         return (
-            f"{provider_name} has accepted it, so nothing more is sent: it is read again until the change shows or "
-            "the time is over. If somebody else has undone it, cancel and propose a new rollback."
+            f"{provider_name} already accepted the request, so this only polls until the change is verified "
+            "or the step times out. If someone reverted the change, cancel and propose a new rollback."
         )
     spec = load_planned_steps(rollback)[step.position].spec
     if spec.get("idempotency_class") == "D":
-        return f"Nothing has reached {provider_name} yet, so this is the first time that it is sent."
-    prefix = f"{provider_name} is read first. If it is as wanted, nothing is sent and the run goes on; "
+        return f"Sends the request for the first time. No earlier request reached {provider_name}."
+    prefix = (
+        f"Checks {provider_name} first. If the change is already in place, the run continues without a new request. "
+    )
     return (
-        f"{prefix}only if nothing was changed is the same request sent once more. "
+        f"{prefix} The request is resent only if nothing has changed. "
         f"{RETRY_SAFETY_MESSAGES[spec['idempotency_class']]}"
     )
 
 
+# Keyed by idempotency class. Class D is never safe to resend.
 RETRY_SAFETY_MESSAGES = {
-    "A": "That is safe: it names the state that is wanted, and asking twice for a state changes nothing.",
-    "B": "That is safe: it carries the same key, and requests with one key count once.",
-    "C": "That is safe: what it makes carries our mark, which is searched for before anything is sent.",
+    "A": "Retrying is safe because the request is idempotent.",
+    "B": "Retrying is safe because the request uses the same idempotency key.",
+    "C": "Retrying is safe because the portal tags what it creates and searches for that tag first.",
 }
 
 
@@ -231,14 +233,15 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
     if toggle_name := get_required_cleanup(rollback, step):
         denial_reason = (
             denial_reason
-            or f"It turns “{toggle_name}” off again. If it is off already, say that the step has happened."
+            or f"This step disables “{toggle_name}” and cannot be skipped. If that is already disabled, mark the "
+            "step as done."
         )
     return StepOption(
         "skip",
         f"Skip step {step.position}",
-        f"“{step.name}” will not be done, and the run continues. This changes the approved plan, so it needs the same "
-        "approval again.",
-        "One more who can decide" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
+        f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
+        "approvals again.",
+        "One other operator" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
         denial_reason,
         icon="arrow-right",
     )
@@ -250,7 +253,7 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
             "adoption",
             f"Mark step {step.position} as done",
             "The run continues with the next step.",
-            "You alone",
+            "No approval needed",
             denial_reason,
             evidence=True,
         ),
@@ -259,16 +262,19 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
 
 
 def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
+    """Return the options for a run that only needs to be resumed, possibly in the middle of an undo."""
     if is_next_to_undo(rollback, step) and step.undo_until:
-        title = f"Check again whether step {step.position} is undone"
-        text = "Nothing more is sent: the request was accepted. Once the change back is seen, the run continues."
+        title = f"Recheck undo of step {step.position}"
+        text = (
+            "The undo request was already accepted and will not be resent. The run continues once the undo is verified."
+        )
     elif is_next_to_undo(rollback, step):
-        title = f"Try again to undo step {step.position}"
-        text = "The same request is sent once more. Then the steps before it are undone, and the run ends as failed."
+        title = f"Retry undo of step {step.position}"
+        text = "Resends the undo request. Earlier steps are then undone and the run is marked as failed."
     else:
-        title = "Continue"
-        text = "The run continues where it stopped. The portal checks the next step before it sends anything."
-    choices = [StepOption("retry", title, text, "You alone", denial_reason, icon="play")]
+        title = "Resume run"
+        text = "The run resumes where it stopped. The next step is checked before any request is sent."
+    choices = [StepOption("retry", title, text, "No approval needed", denial_reason, icon="play")]
     return (
         [*choices, _build_skip_option(rollback, step, denial_reason)]
         if step.state == "pending" and step.kind != "gate"
@@ -277,29 +283,30 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
 
 
 def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
+    """Return the options for a step whose approval was not granted: request it again, undo or skip."""
     undoable_positions = list_undoable_positions(rollback)
     steps_text = (
-        f"Step {format_ranges(undoable_positions[::-1])} is"
+        f"Step {format_ranges(undoable_positions[::-1])} will be"
         if len(undoable_positions) == 1
-        else f"Steps {format_ranges(undoable_positions[::-1])} are"
+        else f"Steps {format_ranges(undoable_positions[::-1])} will be"
     )
     choices = [
         StepOption(
             "retry",
-            f"Ask the people of step {step.position} again",
-            "A new approval request. Nothing is sent until they approve.",
-            "You alone",
+            f"Request approval for step {step.position} again",
+            "Creates a new approval request. The step does not run until it is approved.",
+            "No approval needed",
             denial_reason,
             icon="users",
         ),
         StepOption(
             "compensation",
             "Undo completed steps",
-            f"{steps_text} undone, last first, as the approved plan says. Then the run ends as failed."
+            f"{steps_text} undone in reverse order, as defined in the approved plan. The run is then marked as failed."
             if undoable_positions
-            else "Undoes what the steps before it changed.",
-            "You alone",
-            denial_reason or ("" if undoable_positions else "No completed step can be undone by this plan."),
+            else "Reverts the changes made by earlier steps.",
+            "No approval needed",
+            denial_reason or ("" if undoable_positions else "This plan cannot undo any of the completed steps."),
             icon="rotate-ccw",
         ),
     ]
@@ -317,9 +324,14 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
         active_toggles,
     )
     text = describe_cancellation(rows, summarise_effects(steps))
-    warning = " The portal will not check the service afterwards."
+    warning = " Follow-up checks will not run."
     return StepOption(
-        "cancellation", "Cancel rollback", text[:1].upper() + text[1:] + warning, "You alone", denial_reason, icon="ban"
+        "cancellation",
+        "Cancel rollback",
+        text[:1].upper() + text[1:] + warning,
+        "No approval needed",
+        denial_reason,
+        icon="ban",
     )
 
 
@@ -335,22 +347,22 @@ def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSum
     not_started = [position for position in summary.not_applied if position not in current]
     cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
     not_started = [position for position in not_started if position not in cleanup_toggles]
+    if aborted:
+        current_clause = f"{_format_steps(aborted)} will be aborted"
+    else:
+        current_clause = f"{_format_steps(sorted(current))} will finish first" if current else ""
     clauses = [
-        f"{_format_steps(aborted)} is ended"
-        if aborted
-        else f"{_format_steps(sorted(current))} finishes first"
-        if current
-        else "",
-        f"{_format_steps(done)} {'stays' if len(done) == 1 else 'stay'} done" if done else "",
-        f"{_format_steps(sorted(unclear))} {'stays' if len(unclear) == 1 else 'stay'} unclear" if unclear else "",
-        f"{_format_steps(not_started)} will not be done" if not_started else "",
+        current_clause,
+        f"{_format_steps(done)} will not be undone" if done else "",
+        f"the outcome of {_format_steps(sorted(unclear))} will remain unknown" if unclear else "",
+        f"{_format_steps(not_started)} will not run" if not_started else "",
         *(
-            f"step {position} still turns “{name}” off"
+            f"step {position} will still disable “{name}”"
             for position, name in cleanup_toggles.items()
             if position not in current
         ),
     ]
-    return f"{', '.join(filter(None, clauses)) or 'nothing more is sent'}."
+    return f"{', '.join(filter(None, clauses)) or 'no further requests will be sent'}."
 
 
 def _format_steps(positions: list[int]) -> str:

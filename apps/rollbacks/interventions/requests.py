@@ -39,7 +39,7 @@ from apps.rollbacks.transitions import transition_step
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-SECOND_APPROVER_HINT = "give a second person a role that may decide."
+SECOND_APPROVER_HINT = "assign an operator role to a second user."
 
 
 @transaction.atomic
@@ -61,7 +61,7 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Ques
         return resume_point.resume_from(rollback, position, by=by, reason=reason)
     rollback, step = _lock_stuck_step(rollback, position, by, reason)
     if retry_may_duplicate(rollback, step):
-        title = f"Send step {position} again: {step.name}"
+        title = f"Resend step {position}: {step.name}"
         policy_decision = lock_and_evaluate(
             rollback,
             RETRY_KIND,
@@ -84,7 +84,7 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Ques
     record_event(
         events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
     )
-    step_requests.withdraw(open_requests, by=by, reason=f"step {position} is tried again")
+    step_requests.withdraw(open_requests, by=by, reason=f"step {position} is being retried")
     resume_run(rollback)
     return step
 
@@ -122,10 +122,12 @@ def request_adoption(
     """
     rollback, step = _lock_stuck_step(rollback, position, by, reason, extra_states={StepState.RUNNING})
     if not evidence.strip():
-        raise InvalidInputError("Say how you know: a link, a number, what you saw.", field="evidence")
+        raise InvalidInputError(
+            "Enter evidence that the step completed, such as a link, a metric or an observation.", field="evidence"
+        )
     if step.kind == "human":
         return _complete_manual_step(rollback, step, by, reason, evidence)
-    title = f"Step {position} has happened: {step.name}"
+    title = f"Mark step {position} as done: {step.name}"
     stored_observations = list(observations)
     policy_decision = lock_and_evaluate(
         rollback,
@@ -186,7 +188,7 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
         reason=as_sentence(reason),
         evidence=evidence,
     )
-    step_requests.withdraw(open_requests, by=by, reason=f"step {step.position} is done")
+    step_requests.withdraw(open_requests, by=by, reason=f"step {step.position} was completed")
     resume_run(rollback)
     return step
 
@@ -194,23 +196,28 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
 def _lock_stuck_step(
     rollback: Rollback, position: int, by: Person, reason: str, extra_states: frozenset[str] | set[str] = frozenset()
 ) -> tuple[Rollback, Step]:
+    """Lock the run and return it with the step. Raises `ApplicationError` if the step cannot take a decision now."""
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
     if rollback.state in FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.CANCELLING}:
-        raise ApplicationError(f"{rollback.reference} is {rollback.get_state_display().lower()}.", state=rollback.state)
+        raise ApplicationError(
+            f"This action is not available for {rollback.reference} (status: {rollback.get_state_display().lower()}).",
+            state=rollback.state,
+        )
     if step.state not in {StepState.UNKNOWN, StepState.FAILED, *extra_states}:
         raise ApplicationError(
-            f"Step {position} is {step.get_state_display().lower()}, so there is nothing to decide.",
+            f"Step {position} does not need a decision (status: {step.get_state_display().lower()}).",
             state=step.state,
         )
     if is_abandoned(rollback, step):
         raise ApplicationError(
-            f"{rollback.reference} is ending: what it has changed or turned on still goes back, nothing more. "
-            "Propose a new rollback to try again.",
+            f"{rollback.reference} is ending and will only run its undo and cleanup steps. Propose a new "
+            "rollback to try again.",
             state=rollback.state,
         )
     if Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN_ATTEMPT_STATES)).exists():
         raise ApplicationError(
-            "A request is still being cleared up. Wait until it is, then decide.", state=rollback.state
+            "The outcome of an earlier request is still being checked. Try again when that check finishes.",
+            state=rollback.state,
         )
     return rollback, step
 
@@ -218,10 +225,11 @@ def _lock_stuck_step(
 def _request_approval(
     kind: str, rollback: Rollback, step: Step, by: Person, title: str, policy_decision: PolicyDecision, **details: Any
 ) -> Question:
+    """Create an approval request for an operator action, unless one of the same kind is already open."""
     existing_request = step_requests.get_open_requests([step.pk]).filter(kind=kind).first()
     if existing_request:
         raise ApplicationError(
-            f"{existing_request.requester.name} has asked for this already; it waits for an answer.",
+            f"{existing_request.requester.name} has already requested this. The request is awaiting approval.",
             code="already_asked",
             approval=str(existing_request.pk),
             state=rollback.state,

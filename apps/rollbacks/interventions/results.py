@@ -54,7 +54,7 @@ def adopt(approval_request: Question, by: Person | System) -> None:
     """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
     rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
-    transition_step(step, StepState.SUCCEEDED, message=f"Taken as done on people's word: {attestation}")
+    transition_step(step, StepState.SUCCEEDED, message=f"Marked as done without verification: {attestation}")
     record_event(
         events.ADOPTED,
         rollback,
@@ -87,33 +87,34 @@ def get_approval_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to approvers: the reason, the evidence and the provider's readings."""
     details = _get_request_details(approval_request)
     step = Step.objects.select_related("rollback__environment").filter(pk=approval_request.subject_id).first()
-    request_facts = [Fact("Why", as_sentence(details["reason"]))] if details.get("reason") else []
+    request_facts = [Fact("Reason", as_sentence(details["reason"]))] if details.get("reason") else []
     if details.get("evidence"):
         request_facts.append(Fact("Evidence", as_sentence(details["evidence"])))
-    request_facts += [Fact("The portal read then", line) for line in details.get("seen", [])]
+    request_facts += [Fact("State when requested", line) for line in details.get("seen", [])]
     if step and step.message:
-        request_facts.append(Fact("What stopped it", format_with_versions(step.message, step.rollback)))
-    return [*request_facts, Fact("What follows", CONSEQUENCE_MESSAGES[approval_request.kind])]
+        request_facts.append(Fact("Error", format_with_versions(step.message, step.rollback)))
+    return [*request_facts, Fact("If you approve", CONSEQUENCE_MESSAGES[approval_request.kind])]
 
 
 CONSEQUENCE_MESSAGES = {
-    "rollback.skip": "The run continues without the step. What it should have changed stays as it is.",
-    "rollback.adopt": "The run continues with the next step. The audit log says “not verified”.",
-    "rollback.retry": "The same request is sent once more. If an earlier one did work, its effect happens twice.",
+    "rollback.skip": "The run continues without this step, and its changes are not applied.",
+    "rollback.adopt": "The run continues with the next step. The audit log records this step as unverified.",
+    "rollback.retry": "The request is resent. If an earlier attempt succeeded, the change will be applied twice.",
 }
 
 
 def require_skippable(rollback: Rollback, step: Step) -> None:
     """Raise `ApplicationError` for a gate, a step in progress, or a cleanup step that is still needed."""
     if step.kind == "gate":
-        raise ApplicationError("An approval step cannot be skipped. Request its approval again.", code="gate")
+        raise ApplicationError("Approval steps cannot be skipped. Request approval again instead.", code="gate")
     if step.state == StepState.RUNNING and step.kind != "human" and not step.holding:
-        raise ApplicationError(f"Step {step.position} is under way. Nothing was changed; let it end.", state=step.state)
+        raise ApplicationError(
+            f"Step {step.position} is in progress. Nothing was changed. Wait for the step to finish.", state=step.state
+        )
     if toggle_name := get_required_cleanup(rollback, step):
         raise ApplicationError(
-            f"Step {step.position} turns “{toggle_name}” off again, so it cannot be skipped. "
-            "If it is off already, say that "
-            "the step has happened, and how you know.",
+            f"Step {step.position} disables “{toggle_name}” and cannot be skipped. If that is already "
+            "disabled, mark the step as done and provide evidence.",
             code="still_on",
             state=rollback.state,
         )
@@ -155,14 +156,16 @@ def _lock_request_subject(
     rollback = lock(step.rollback)
     if rollback.state in ENDING_RUN_STATES:
         raise ApplicationError(
-            f"{rollback.reference} is {rollback.get_state_display().lower()} already.", state=rollback.state
+            f"This request no longer applies to {rollback.reference} (status: {rollback.get_state_display().lower()}).",
+            state=rollback.state,
         )
     step = Step.objects.get(pk=step.pk)
     has_open_attempt = Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN_ATTEMPT_STATES)).exists()
     if step.state not in allowed_states or has_open_attempt:
-        state_label = "being cleared up" if has_open_attempt else step.get_state_display().lower()
+        state_label = "checking outcome" if has_open_attempt else step.get_state_display().lower()
         raise ApplicationError(
-            f"Step {step.position} is {state_label} by now. Nothing was changed; read it again.", state=step.state
+            f"Step {step.position} has changed (status: {state_label}). Nothing was changed. Reload the page.",
+            state=step.state,
         )
     return rollback, step, _get_request_details(approval_request)
 
@@ -209,7 +212,9 @@ def undo_completed_steps(rollback: Rollback, position: int, *, by: Person, reaso
     """
     rollback, _ = _lock_unapproved_step(rollback, position, by, reason)
     if not list_undoable_positions(rollback):
-        raise ApplicationError("No completed step can be undone by this plan. Cancel instead.", state=rollback.state)
+        raise ApplicationError(
+            "This plan cannot undo any of the completed steps. Cancel the run instead.", state=rollback.state
+        )
     rollback.compensating = True
     rollback.save(update_fields=["compensating"])
     record_event(
@@ -238,7 +243,7 @@ def _lock_unapproved_step(rollback: Rollback, position: int, by: Person, reason:
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
     if rollback.state != RollbackState.NEEDS_OPERATOR or not is_approval_denied(step):
         raise ApplicationError(
-            f"Step {position} of {rollback.reference} does not wait for this decision now. Nothing was changed.",
+            f"Step {position} of {rollback.reference} is not waiting for this decision. Nothing was changed.",
             state=rollback.state,
         )
     return rollback, step

@@ -73,7 +73,7 @@ def resume_from(rollback: Rollback, position: int, *, by: Person, reason: str) -
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
     if not awaits_resume(rollback, step):
         raise ApplicationError(
-            f"{rollback.reference} does not wait at step {position} any more. Nothing was changed; read it again.",
+            f"{rollback.reference} is no longer waiting at step {position}. Nothing was changed. Reload the page.",
             state=rollback.state,
         )
     reset_attempt_budget(step)

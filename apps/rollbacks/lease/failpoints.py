@@ -35,4 +35,4 @@ def failpoint(name: str) -> None:
     if target_name == name:
         _hit_counts[name] += 1
         if _hit_counts[name] == int(target_hit or 1):
-            os._exit(137)
+            os._exit(137)  # the exit status of SIGKILL

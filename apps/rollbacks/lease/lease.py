@@ -86,12 +86,14 @@ def _read_process_stat(pid: int) -> tuple[str, str]:
     """Return a process's state letter and start time from proc(5), or empty strings if it is gone."""
     try:
         stat_fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        # Z and X are the zombie and dead states. Index 19 is `starttime`.
         return ("", "") if stat_fields[0] in "ZX" else (stat_fields[0], stat_fields[19])
     except (OSError, IndexError):
         return "", ""
 
 
 def _is_local_owner(owner_id: str) -> bool:
+    """Return True if the owner ID has the same host, boot ID and PID namespace as this process."""
     local_parts, owner_parts = get_owner_id().split("|"), owner_id.split("|")
     is_complete = len(owner_parts) == 5 and "unknown" not in owner_parts[1] and "unknown" not in owner_parts[2]
     return is_complete and owner_parts[:3] == local_parts[:3]
@@ -121,9 +123,9 @@ def kill_if_suspended(owner_id: str) -> bool:
     except ProcessLookupError:
         return True
     except PermissionError:
-        logger.warning("The worker %s is stopped and belongs to another user: it cannot be ended.", pid)
+        logger.warning("Cannot kill suspended worker %s: the process belongs to another user.", pid)
         return False
-    logger.warning("The worker %s was stopped while it held a run; it was ended before its run is taken over.", pid)
+    logger.warning("Killed suspended worker %s before taking over its run.", pid)
     return True
 
 
@@ -136,7 +138,7 @@ def acquire(rollback_id: UUID) -> Lease | None:
     try:
         row = _claim_row(rollback_id)
     except DatabaseError as error:
-        if getattr(error.__cause__, "sqlstate", "") != "RG014":
+        if getattr(error.__cause__, "sqlstate", "") != "RG014":  # schema epoch mismatch
             raise
         _log_epoch_mismatch()
         return None
@@ -151,13 +153,14 @@ def acquire(rollback_id: UUID) -> Lease | None:
 def _log_epoch_mismatch() -> None:
     """Log the mismatch once per process, since polling retries every second."""
     logger.error(
-        "This worker's code is of schema epoch %s and the database is of another. It takes no rollback. Restart it "
-        "with the code that the database was migrated for.",
+        "This worker's schema epoch (%s) does not match the database, so it will not run rollbacks. Restart "
+        "it with the version that the database was migrated to.",
         SCHEMA_EPOCH,
     )
 
 
 def _claim_row(rollback_id: UUID) -> tuple[UUID, int, str] | None:
+    """Take the lease in one statement. Return the organisation ID, new fencing token and previous owner, or None."""
     with connection.cursor() as cursor:
         cursor.execute(
             # The CTE locks the row and keeps its previous owner; RETURNING old.* would need PostgreSQL 18.
@@ -227,7 +230,9 @@ def fenced(lease: Lease) -> Iterator[Rollback]:
     set_fence = Func(
         Value("app.fence"), Value(str(lease.fence)), Value(True), function="set_config", output_field=TextField()
     )
-    locked_runs = Rollback.objects.select_for_update(no_key=True).annotate(said_fence=set_fence, now=clock_timestamp())
+    locked_runs = Rollback.objects.select_for_update(no_key=True).annotate(
+        fence_setting=set_fence, now=clock_timestamp()
+    )
     with atomic_batch():
         rollback = locked_runs.get(pk=lease.rollback_id)
         if rollback.fence != lease.fence:
@@ -289,7 +294,7 @@ class Heartbeat:
             except LeaseLostError:
                 return
             except DatabaseError as error:  # the lease expires by itself if this keeps failing
-                log_database_error(logger, error, f"The heartbeat of rollback {self.lease.rollback_id}")
+                log_database_error(logger, error, f"Lease heartbeat for rollback {self.lease.rollback_id}")
             finally:
                 connection.close()
 

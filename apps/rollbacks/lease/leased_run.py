@@ -161,6 +161,7 @@ class LeasedRun:
         return return_value
 
     def _collect_batch(self, operation: WriteOperation[T], now: datetime) -> tuple[T, Batch]:
+        """Run the operation and collect its writes into a batch instead of executing them."""
         self._collecting = True
         try:
             with collect() as batch, frozen_at(now):
@@ -172,6 +173,7 @@ class LeasedRun:
             self._collecting = False
 
     def _send_batch(self, now: datetime, expected_row: list[Any], batch: Batch, on_failure: Callable[[], None]) -> None:
+        """Send the batch, preceded by a precondition that the run's row still equals `expected_row`."""
         if self._pipeline.error:
             self.flush()
         precondition = (
@@ -217,6 +219,7 @@ class LeasedRun:
             raise
 
     def _intercept_query(self, execute: Callable[..., Any], *args: Any) -> Any:
+        """Wait for pending batches before any other query. No query is allowed while a batch is being collected."""
         if self._collecting:
             raise UnexpectedQueryError
         self._pipeline.wait()
@@ -280,6 +283,7 @@ class LeasedRun:
         ]
 
     def _apply_row(self, row: tuple[Any, ...], sent_at: float) -> datetime:
+        """Copy a freshly read row onto the run and return the database time. Reloads steps after operator writes."""
         now, last_line_number, *values = row
         self._clock.add_sample(now, sent_at)
         for name, value in zip(MUTABLE_FIELDS, values, strict=True):
