@@ -52,7 +52,7 @@ class PendingChange:
     @property
     def message(self) -> str:
         """The message shown to the requester."""
-        return f"Not changed yet: {self.title}. One more person has to approve: {self.approvers}."
+        return f"Pending approval: {self.title}. Requires one more approval from: {self.approvers}."
 
 
 RequestApprovalCallback = Callable[[SensitiveChange, Person], "PendingChange | None"]
@@ -82,7 +82,8 @@ def request_second_approval(change: SensitiveChange, *, by: Actor) -> PendingCha
         return None
     if not isinstance(by, Person):
         raise ForbiddenError(
-            f"{change.title}: only a person can ask for that, and one more has to approve. Nothing was done."
+            f"{change.title}: this change must be requested by a user and approved by another user. Nothing "
+            "was changed."
         )
     return next((request_approval(change, by) for request_approval, _ in _approval_backends), None)
 

@@ -52,11 +52,12 @@ def resolve_person(request: Any, view: Any, people: list[Person]) -> Person:
     current_name = request.organisation.name
     if organisation_id:
         message = (
-            "This form was opened in an organisation that you are not in. Nothing was changed. "
-            f"You are in {current_name} now."
+            "This form belongs to an organisation that you are not a member of. Nothing was changed. Your "
+            f"current organisation is {current_name}."
         )
     else:
         message = (
-            "This form does not say which of your organisations it is for. Nothing was changed. Load its page again."
+            "Could not determine which organisation this form belongs to. Nothing was changed. Reload the "
+            "page and try again."
         )
     raise ApplicationError(message, code="other_organisation")

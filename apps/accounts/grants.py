@@ -46,9 +46,10 @@ def create_standard_roles(organisation: Organisation) -> list[Role]:
         )
         for standard_role, group in zip(STANDARD_ROLES, groups, strict=True)
     )
+    # The groups are new, so there are no existing permissions to reconcile.
     _insert_permissions(
         [(role.group_id, permission) for role in roles for permission in sorted(_get_organisation_permissions(role))]
-    )  # the groups are new
+    )
     return roles
 
 
@@ -140,4 +141,6 @@ def reject_self_escalation(
         organisation_id=by.organisation_id, active=True, roles__rights__contains=[ADMINISTER]
     ).exclude(pk=by.pk)
     if names := sorted(set(other_admins.values_list("name", flat=True)[:20])):
-        raise ForbiddenError(f"Nobody raises their own rights. Ask another administrator: {', '.join(names)}.")
+        raise ForbiddenError(
+            f"You cannot increase your own permissions. Ask another administrator: {', '.join(names)}."
+        )

@@ -53,7 +53,7 @@ def create_organisation(slug: str, *, name: str, by: Person | System, time_zone:
         with transaction.atomic():
             organisation.save()
     except IntegrityError as error:
-        raise InvalidInputError(f"slug: there is already an organisation {slug}.", field="slug") from error
+        raise InvalidInputError(f"slug: an organisation with the slug {slug} already exists.", field="slug") from error
     grants.create_standard_roles(organisation)
     record_event(ORGANISATION_CREATED, organisation, by=by, name=organisation.name)
     return organisation
@@ -80,22 +80,25 @@ def add_person(
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     normalised_email = email.strip().lower()
-    display_name = (
-        name.strip() or normalised_email.partition("@")[0]
-    )  # never User.name, which another team may have set
+    # Never fall back to User.name, which another organisation may have set.
+    display_name = name.strip() or normalised_email.partition("@")[0]
     person = Person(organisation=organisation, email=normalised_email, name=display_name)
     if by is not SYSTEM:
         person.membership, person.active = Membership.INVITED, False
     _validate_fields(person)
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
-        raise InvalidInputError(f"email: {normalised_email} is already here.", field="email")
+        raise InvalidInputError(
+            f"email: {normalised_email} has already been added to this organisation.", field="email"
+        )
     requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
     person.user = _get_or_create_user(normalised_email, name.strip(), password)
     try:
         with transaction.atomic():
             person.save()
     except IntegrityError as error:
-        raise InvalidInputError(f"email: {normalised_email} is already here.", field="email") from error
+        raise InvalidInputError(
+            f"email: {normalised_email} has already been added to this organisation.", field="email"
+        ) from error
     record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
     sensitive_roles = [role for role in requested_roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
     approval_pending = sensitive_roles and _request_role_approval(person, sensitive_roles, by)
@@ -109,7 +112,7 @@ def add_person(
 def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> Person:
     """Change the actor's own name and display time zone ("" means the organisation's)."""
     if by.pk != person.pk:
-        raise ForbiddenError("People change their own details.")
+        raise ForbiddenError("You can only edit your own details.")
     person = lock_person(person)
     old_name, person.name = person.name, name.strip()
     _validate_time_zone(time_zone or "UTC")
@@ -131,7 +134,7 @@ def assign_role(person: Person, role: Role, *, by: Person | System, source: str 
     person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != role.organisation_id:
-        raise InvalidInputError("role: there is no such thing here.", code="unknown_reference", field="role")
+        raise InvalidInputError("role: not found.", code="unknown_reference", field="role")
     assignment = RoleHolding.objects.filter(person=person, role=role)
     if person.pk == by.pk and not assignment.exists():
         reject_self_escalation(by, role, get_role_permissions(role), self_assigning=True)
@@ -216,20 +219,25 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
     person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     if person.active:
-        raise ApplicationError(f"{person.name} is not deactivated.", state="active")
+        raise ApplicationError(f"{person.name} is already active.", state="active")
     if person.erased_at:
         raise ApplicationError(
-            "Who was erased never comes back. Nothing was changed. Invite them as a new person.", state="erased"
+            "Erased users cannot be reactivated. Nothing was changed. Invite them as a new user.", state="erased"
         )
     if person.membership != Membership.ACCEPTED:
         return _reinvite(person, by)
+    # Undoing a recent deactivation counts as granting no permissions, so it needs no second approval.
     restored_permissions = (
         frozenset().union(*(get_role_permissions(role) for role in person.roles.all()))
         if _is_past_undo_window(person)
         else frozenset()
     )
     change = SensitiveChange(
-        "person.reactivate", person, f"Let {person.name} in again", {"person": str(person.pk)}, restored_permissions
+        action="person.reactivate",
+        subject=person,
+        title=f"Reactivate {person.name}",
+        arguments={"person": str(person.pk)},
+        affected_permissions=restored_permissions,
     )
     return person if request_second_approval(change, by=by) else _activate(person, by)
 
@@ -253,8 +261,8 @@ def _activate(person: Person, by: Person) -> Person:
 def lock_person(person: Person) -> Person:
     """Lock the organisation, then the person, to serialize changes to who administers the organisation.
 
-    FOR NO KEY UPDATE does not block foreign key checks (such as a vote's, at commit), whose transaction may already
-    hold the person's lock.
+    FOR NO KEY UPDATE does not block foreign key checks (such as an approval's, at commit), whose transaction may
+    already hold the person's lock.
     """
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     queryset = Person.objects.select_for_update(of=["self"], no_key=True).select_related("user", "organisation")
@@ -265,7 +273,10 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
     """Request a second approval if the roles are sensitive. Return True if the assignment must wait for it."""
     arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
     permissions = frozenset().union(*(get_role_permissions(role) for role in roles))
-    title = f"Give {person.name} the role {' and '.join(role.name for role in roles)}"
+    title = (
+        f"Assign the {' and '.join(role.name for role in roles)} {'role' if len(roles) == 1 else 'roles'} to "
+        f"{person.name}"
+    )
     return (
         request_second_approval(SensitiveChange("role.give", person, title, arguments, permissions), by=by) is not None
     )
@@ -290,9 +301,7 @@ def apply_approved_reactivation(by: Person, arguments: Mapping[str, Any]) -> Non
 
 def _reinvite(person: Person, by: Person) -> Person:
     if person.is_invited:
-        raise ApplicationError(
-            f"{person.name} is invited and has not answered yet. Nothing was changed.", state="invited"
-        )
+        raise ApplicationError(f"{person.name} already has a pending invitation. Nothing was changed.", state="invited")
     person.membership = Membership.INVITED
     person.save(update_fields=["membership"])
     record_event(PERSON_ADDED, person, by=by, name=person.name, email=person.email)
@@ -309,7 +318,7 @@ def _create_assignment(person: Person, role: Role, by: Actor, source: str = "") 
 def _get_role(organisation: Organisation, slug: str) -> Role:
     role = Role.objects.filter(organisation=organisation, slug=slug).first()
     if role is None:
-        raise InvalidInputError("roles: there is no such thing here.", code="unknown_reference", field="roles")
+        raise InvalidInputError("roles: not found.", code="unknown_reference", field="roles")
     return role
 
 
@@ -334,12 +343,14 @@ def _require_other_administrator(person: Person, role: Role | None) -> None:
         admin_assignments.filter(person=person) if role is None else admin_assignments.filter(person=person, role=role)
     )
     if removed_assignments.exists() and not admin_assignments.exclude(pk__in=removed_assignments.values("pk")).exists():
-        raise ApplicationError(f"{person.name} is the last administrator here. Give somebody else that role first.")
+        raise ApplicationError(
+            f"{person.name} is the only administrator. Assign an administrator role to another user first."
+        )
 
 
 def _validate_time_zone(name: str) -> None:
     if name not in get_zone_names():
-        raise InvalidInputError(f"time_zone: there is no time zone {name!r}.", field="time_zone")
+        raise InvalidInputError(f"time_zone: unknown time zone {name!r}.", field="time_zone")
 
 
 def _validate_fields(instance: Model) -> None:

@@ -35,7 +35,8 @@ def resolve_local_time(
     if local_time.replace(tzinfo=None, fold=0) != naive_time:
         return (
             first_occurrence,
-            f"{naive_time:%H:%M} did not exist: the clocks were put forward. Taken as {local_time:%H:%M %Z}.",
+            f"{naive_time:%H:%M} does not exist on that date because of daylight saving time. Using "
+            f"{local_time:%H:%M %Z}.",
         )
     if first_occurrence == second_occurrence:
         return first_occurrence, ""
@@ -44,7 +45,8 @@ def resolve_local_time(
     ordinal = "second" if use_second else "first"
     return (
         resolved,
-        f"{naive_time:%H:%M} comes twice that night. The {ordinal} was taken: {resolved.astimezone(zone):%H:%M %Z}.",
+        f"{naive_time:%H:%M} occurs twice on that date because of daylight saving time. Using the {ordinal} "
+        f"occurrence: {resolved.astimezone(zone):%H:%M %Z}.",
     )
 
 
@@ -64,6 +66,7 @@ class LocalDateTimeField(forms.DateTimeField):
     def to_python(self, value: Any) -> datetime | None:
         """Return an aware datetime, and set `dst_note` if a DST change affected the input."""
         self.dst_note = ""
+        # Parse under a marker zone, so that input without a zone can be recognised and resolved below.
         with zones.override(NAIVE_MARKER_ZONE):
             parsed = super().to_python(value) if not isinstance(value, str) else self._parse_text(value)
         if parsed and parsed.tzinfo is NAIVE_MARKER_ZONE:

@@ -1,4 +1,4 @@
-"""Accepting and declining invitations. Membership, roles and votes only count after acceptance."""
+"""Accepting and declining invitations. Membership, roles and approvals only count after acceptance."""
 
 from __future__ import annotations
 
@@ -60,5 +60,5 @@ def _lock_invitation(person_id: UUID, user: User) -> Person:
     queryset = Person.objects.select_for_update(of=["self"], no_key=True).select_related("organisation", "user")
     person = queryset.filter(pk=person_id, user=user, membership=Membership.INVITED).first()
     if person is None:
-        raise NotFoundError("This invitation is not there any more: it was answered or withdrawn. Nothing was changed.")
+        raise NotFoundError("This invitation has already been accepted, declined or revoked. Nothing was changed.")
     return person

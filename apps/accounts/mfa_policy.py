@@ -32,8 +32,8 @@ def may_proceed(person: Person) -> PermissionResult:
     if person.organisation.second_factor_since is None or not is_privileged(person) or has_mfa(person.user):
         return ALLOWED
     return deny(
-        f"{person.organisation.name} requires a second factor of everybody who administers or approves, and you have "
-        "none. Nothing was done. Sign in on a page and set up a passkey or an authenticator app."
+        f"{person.organisation.name} requires two-factor authentication for administrators and approvers. "
+        "Nothing was changed. Sign in from a browser and set up a passkey or an authenticator app."
     )
 
 
@@ -55,8 +55,14 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
     if required == (organisation.second_factor_since is not None):
         return organisation
     if required and not has_mfa(by.user):
-        raise ApplicationError("Set up a second factor for yourself first, on your profile. Nothing was changed.")
-    change = SensitiveChange(DISABLE_ACTION, organisation, "Demand no second factor any more", {}, frozenset({APPROVE}))
+        raise ApplicationError("Set up two-factor authentication in your own profile first. Nothing was changed.")
+    change = SensitiveChange(
+        action=DISABLE_ACTION,
+        subject=organisation,
+        title="Stop requiring two-factor authentication",
+        arguments={},
+        affected_permissions=frozenset({APPROVE}),
+    )
     if not required and request_second_approval(change, by=by):
         return organisation
     return _save_requirement(organisation, required, by)
@@ -65,7 +71,8 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
 def apply_approved_disable(by: Person, arguments: Mapping[str, Any]) -> None:
     """Disable the MFA requirement after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
-    _save_requirement(Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id), False, by)
+    organisation = Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id)
+    _save_requirement(organisation, required=False, by=by)
 
 
 def _save_requirement(organisation: Organisation, required: bool, by: Person) -> Organisation:

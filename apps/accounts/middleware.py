@@ -44,8 +44,9 @@ class PersonMiddleware(MiddlewareMixin):
     def process_request(self, request: Request) -> HttpResponseBase | None:
         """Resolve the session's person. API requests are skipped: the API authenticates tokens itself."""
         untyped_request: Any = request
-        untyped_request.person, untyped_request.organisation, untyped_request.organisations = None, None, []
-        untyped_request.people, untyped_request.invitations, untyped_request.left_behind = [], [], False
+        untyped_request.person = untyped_request.organisation = None
+        untyped_request.organisations, untyped_request.people, untyped_request.invitations = [], [], []
+        untyped_request.left_behind = False  # True if the user lost access to the session's organisation
         timezone.activate(timezone.get_default_timezone())
         if "\x00" in request.path:
             return not_found(request)
@@ -65,7 +66,10 @@ class PersonMiddleware(MiddlewareMixin):
         if request.person is None:
             return None
         if request.left_behind:
-            messages.warning(request, f"You are no longer where you were. This is {request.organisation.name}.")
+            messages.warning(
+                request,
+                f"You no longer have access to your previous organisation. Switched to {request.organisation.name}.",
+            )
         if request.method in SAFE_METHODS:
             return _activate_header_organisation(request)
         try:
@@ -75,7 +79,7 @@ class PersonMiddleware(MiddlewareMixin):
         if person.pk != request.person.pk:
             _activate_person(request, person)
             remember_organisation(request, person.organisation_id)
-            messages.info(request, f"You are in {person.organisation.name} again, where this form was opened.")
+            messages.info(request, f"Switched to {person.organisation.name}, the organisation this form belongs to.")
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
@@ -105,7 +109,9 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         """Render 405 responses in the same format as other errors."""
         if response.status_code == 405 and request.path.startswith(API_PATH_PREFIX):
-            error_response = problem_response(405, "method_not_allowed", f"{request.method} is not possible here.")
+            error_response = problem_response(
+                405, "method_not_allowed", f"Method {request.method} is not allowed for this endpoint."
+            )
         elif response.status_code == 405 and request.method == "GET":
             error_response = render_method_not_allowed(request)
         else:
@@ -235,20 +241,22 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
 def translate_write_conflict(error: Exception) -> ApplicationError | None:
     """Return the ApplicationError for a database error caused by a concurrent write, or None for other errors."""
     if isinstance(error.__cause__, UniqueViolation):
-        return ApplicationError("Another change came first. Yours was not saved. Reload and try again.")
+        return ApplicationError(
+            "Your change was not saved because it conflicts with another change. Reload and try again."
+        )
     cause = error.__cause__
     if isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith("RG"):  # our own database rules
-        return ApplicationError(f"{cause.diag.message_primary} Nothing was changed here; read it again.")
+        return ApplicationError(f"{cause.diag.message_primary} Nothing was changed. Reload and try again.")
     if isinstance(error.__cause__, LockNotAvailable | DeadlockDetected):
         return ApplicationError(
-            "Somebody else is changing this right now. Nothing was changed here; try again.", code="busy"
+            "Another change to this resource is in progress. Nothing was changed. Try again.", code="busy"
         )
     return None
 
 
 def not_found(request: HttpRequest) -> HttpResponse:
     """Return the same 404 for objects that are unknown, deleted or in another organisation."""
-    return render_error(request, NotFoundError("There is no such thing here."))
+    return render_error(request, NotFoundError("Not found."))
 
 
 def render_method_not_allowed(request: HttpRequest) -> HttpResponse:

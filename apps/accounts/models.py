@@ -93,7 +93,7 @@ class Membership(models.TextChoices):
 
 
 class Person(OrganisationRow):
-    """A member of an organisation. Votes, duties and actions belong to the person, not to the sign-in account."""
+    """A member of an organisation. Approvals, shifts and actions belong to the person, not to the sign-in account."""
 
     user = models.ForeignKey(User, null=True, on_delete=models.SET_NULL, related_name="people")
     name = models.CharField(max_length=200)
@@ -152,7 +152,7 @@ class Person(OrganisationRow):
 
     @property
     def is_invited(self) -> bool:
-        """Whether the person's invitation is still pending. Their roles and votes do not count yet."""
+        """Whether the person's invitation is still pending. Their roles and approvals do not count yet."""
         return self.membership == Membership.INVITED
 
     @property
@@ -203,8 +203,8 @@ class Substitute(OrganisationRow):
 class Duty(models.TextChoices):
     """An on-call position."""
 
-    PRIMARY = "primary", "first"
-    SECONDARY = "secondary", "second"
+    PRIMARY = "primary", "primary"
+    SECONDARY = "secondary", "secondary"
     MANAGER = "manager", "manager"
 
 
@@ -290,7 +290,7 @@ class GroupMapping(OrganisationRow):
 
 
 class Token(OrganisationRow):
-    """An API token that acts as its person, or as a service account that cannot vote. Only a hash is stored."""
+    """An API token that acts as its person, or as a service account that cannot approve. Only a hash is stored."""
 
     person = TenantForeignKey(Person, null=True, related_name="tokens", on_delete=models.CASCADE)
     name = models.CharField(max_length=120)
@@ -365,4 +365,4 @@ class SetUpLink(models.Model):
     used_at = models.DateTimeField(null=True)
 
     def __str__(self) -> str:
-        return f"until {self.expires_at}"
+        return f"Setup link (expires {self.expires_at})"

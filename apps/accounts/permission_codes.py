@@ -18,22 +18,22 @@ REGISTER_DEPLOYMENTS = "register_deployments"
 ADMINISTER = "administer"
 
 PERMISSION_LABELS: dict[str, str] = {
-    SEE: "see services, incidents and rollbacks",
+    SEE: "view services, incidents and rollbacks",
     SEE_INTERNAL: "read internal notes",
     DECLARE: "declare and resolve incidents",
     PROPOSE: "propose a rollback",
     APPROVE: "approve or reject",
     APPROVE_RESTORES: "approve a restore in production",
     APPROVE_DESTRUCTION: "approve a forced reset or a flush in production",
-    OPERATE: "pause, resume or cancel a rollback, or decide about its steps",
-    QUERY_DATABASES: "query databases and other connections by hand",
-    FREEZE: "freeze or unfreeze",
+    OPERATE: "pause, resume or cancel a rollback, or manage its steps",
+    QUERY_DATABASES: "manually query databases and other connections",
+    FREEZE: "set or lift freezes",
     COMMUNICATE: "send updates",
-    CHECK_OFF_ITEMS: "tick checklist items",
+    CHECK_OFF_ITEMS: "complete checklist items",
     EDIT_PLAYBOOKS: "edit playbooks",
     PUBLISH_PLAYBOOKS: "publish playbooks",
     REGISTER_DEPLOYMENTS: "register deployments",
-    ADMINISTER: "manage people, services and connections",
+    ADMINISTER: "manage users, services and connections",
 }
 
 ALL_PERMISSIONS: frozenset[str] = frozenset(PERMISSION_LABELS)

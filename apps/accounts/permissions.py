@@ -63,20 +63,17 @@ def may(person: Actor | None, permission: str, target: Any = None) -> Permission
     if isinstance(person, System):
         return ALLOWED
     if person is None:
-        return deny("Sign in first.")
+        return deny("Sign in to continue.")
     if not person.active:
         return deny(f"{person.name} has been deactivated and can no longer {action_label}.")
     if target is not None and _get_organisation_id(target) != person.organisation_id:
-        return deny("It belongs to another organisation.")
+        return deny("This resource belongs to another organisation.")
     if permission in get_permissions(person) or (
         target is not None and permission in get_scoped_permissions(person, get_scope(target))
     ):
         return ALLOWED
-    return deny(
-        _build_denial_reason(
-            person, permission, action_label, get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
-        )
-    )
+    scope = get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
+    return deny(_build_denial_reason(person, permission, action_label, scope))
 
 
 def may_in_any_scope(person: Actor, permission: str) -> PermissionResult:
@@ -165,7 +162,7 @@ def _suggest_contact(roles: list[RolePermissions], permission: str, scope: Scope
     """Name a holder of the eligible role with the fewest permissions, as that role is closest to the work."""
     eligible_roles = [role for role in roles if role.first_holder and _role_has_permission(role, permission, scope)]
     if not eligible_roles:
-        return "Nobody here has it yet. An administrator can give it to somebody."
+        return "No one has this permission yet. An administrator can grant it."
     role = min(eligible_roles, key=lambda candidate: (len(candidate.permissions), candidate.first_holder))
     return f"Ask {role.first_holder} ({role.name})."
 

@@ -1,4 +1,4 @@
-"""Step-up authentication: sensitive actions such as voting need a sign-in from the last five minutes.
+"""Step-up authentication: sensitive actions such as approving need a sign-in from the last five minutes.
 
 A view calls `require_recent_sign_in(request)` first. If the sign-in is too old, the action is not performed and the
 user is redirected to reauthenticate. The submitted form is saved in the session and restored afterwards.
@@ -47,7 +47,7 @@ class ReauthenticationRequiredError(ForbiddenError):
     code = "reauthentication_required"
 
     def __init__(self, next_url: str, *, keep: bool = True) -> None:
-        super().__init__("Your sign-in is older than 5 minutes. Nothing was done; sign in again and go on.")
+        super().__init__("You last signed in more than 5 minutes ago. Nothing was changed. Sign in again to continue.")
         self.next_url, self.save_form = next_url, keep
 
 
@@ -75,7 +75,9 @@ def require_recent_sign_in(request: HttpRequest, *, next_url: str = "", save_for
 def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRequiredError) -> HttpResponse:
     """Save the submitted form and redirect to the reauthentication page, which returns to the same page."""
     if request.method == "POST" and not error.save_form:
-        messages.info(request, "What you had typed was not kept, because it holds secrets. Type it once more.")
+        messages.info(
+            request, "Your form input was not saved because it contains secrets. You will need to enter it again."
+        )
     elif request.method == "POST":
         form_data = request.POST.copy()
         for name in UNSAVED_FIELDS:
@@ -111,16 +113,14 @@ def get_methods(user: Any) -> ReauthenticationMethods:
         "code": bool(factor_types - {Authenticator.Type.WEBAUTHN}),
         "credential": Authenticator.Type.WEBAUTHN in factor_types,
     }
-    form_fields, sso_provider = (
-        tuple(name for name, available in availability.items() if available),
-        settings.SINGLE_SIGN_ON,
-    )
+    form_fields = tuple(name for name, available in availability.items() if available)
+    sso_provider = settings.SINGLE_SIGN_ON
     if sso_provider is None or not SocialAccount.objects.filter(user=user).exists():
-        return ReauthenticationMethods(form_fields, None)
-    return (
-        ReauthenticationMethods(form_fields, sso_provider)
-        if sso_provider.supports_reauthentication
-        else ReauthenticationMethods(form_fields, None, None if form_fields else sso_provider)
+        return ReauthenticationMethods(form_fields, sso_provider=None)
+    if sso_provider.supports_reauthentication:
+        return ReauthenticationMethods(form_fields, sso_provider=sso_provider)
+    return ReauthenticationMethods(
+        form_fields, sso_provider=None, silent_sso_provider=None if form_fields else sso_provider
     )
 
 

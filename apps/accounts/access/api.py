@@ -27,7 +27,7 @@ router = Router(tags=["people"])
 
 
 class NewToken(rest_api.Body):
-    """A new API token. Set `service` for a service token, which can report but never vote or propose."""
+    """A new API token. Set `service` to create a service token, which cannot propose, approve or reject changes."""
 
     name: str = Field(min_length=1, max_length=120)
     scopes: list[Annotated[str, rest_api.OneOf(SCOPES)]] = Field(default_factory=lambda: ["read"], max_length=10)
@@ -66,7 +66,7 @@ class NewMapping(rest_api.Body):
     """Assigns `role` to the members of the SSO group `group`, from their next sign-in."""
 
     group: str = Field(min_length=1, max_length=200)
-    role: str = Field(description="A slug of GET /roles.")
+    role: str = Field(description="A role slug from GET /roles.")
 
 
 class MappingAnswer(Schema):
@@ -84,16 +84,16 @@ class Mappings(Schema):
     next: str | None
 
 
-@router.get("/tokens", response=Tokens, summary="List one's own tokens, and for administrators everybody's")
+@router.get("/tokens", response=Tokens, summary="List API tokens")
 def list_tokens(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Includes revoked tokens. Secrets are never returned."""
+    """Lists your tokens, including revoked ones. Administrators see all tokens. Secrets are never returned."""
     return rest_api.paginate(request, _get_visible_tokens(request), render=token_as_json)
 
 
-@router.post("/tokens", response={201: CreatedToken}, summary="Create a token, and tell its secret once")
+@router.post("/tokens", response={201: CreatedToken}, summary="Create an API token")
 @rest_api.idempotent
 def create_token(request: Request, body: NewToken) -> HttpResponse:
-    """A service token requires the `admin` scope.
+    """The secret is returned only once. Creating a service token requires the `admin` scope.
 
     A personal token cannot exceed the calling token's scopes or expiry.
 
@@ -115,15 +115,16 @@ def create_token(request: Request, body: NewToken) -> HttpResponse:
     )
     payload = token_as_json(token)
     response = HttpResponse(_to_json({**payload, "secret": secret}), status=201, content_type="application/json")
+    # `kept` is the body stored for idempotent replays, so it must not contain the secret.
     response.kept = _to_json({**payload, "secret": None})  # type: ignore[attr-defined]
     return response
 
 
-@router.delete("/tokens/{id}", response={204: None}, summary="Revoke a token at once")
+@router.delete("/tokens/{id}", response={204: None}, summary="Revoke an API token")
 def revoke_token(request: Request, id: str) -> Status:
-    """Revokes one of your own tokens.
+    """Immediately revokes one of your tokens.
 
-    Administrators need the `admin` scope to revoke service tokens or other people's.
+    Administrators can also revoke service tokens and other users' tokens, which requires the `admin` scope.
     """
     token = rest_api.get_or_404(_get_visible_tokens(request), request, pk=id)
     if request.person is None or token.person_id != request.person.pk:
@@ -132,9 +133,9 @@ def revoke_token(request: Request, id: str) -> Status:
     return Status(204, None)
 
 
-@router.get("/group-mappings", response=Mappings, summary="List which group of the sign-in service gives which role")
+@router.get("/group-mappings", response=Mappings, summary="List SSO group mappings")
 def list_group_mappings(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first. Requires permission to manage people."""
+    """Oldest first. Requires permission to manage users."""
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
     mappings = GroupMapping.objects.filter(organisation=request.organisation).select_related("role")
     return rest_api.paginate(request, mappings, render=mapping_as_json)
@@ -143,11 +144,11 @@ def list_group_mappings(request: Request, listing: Query[rest_api.Listing]) -> d
 @router.post(
     "/group-mappings",
     response={201: MappingAnswer, 202: dict},
-    summary="Let a group of the sign-in service give a role",
+    summary="Create an SSO group mapping",
 )
 @rest_api.idempotent
 def create_group_mapping(request: Request, body: NewMapping) -> Status:
-    """Requires the `admin` scope. Returns 202 if a second person must approve first."""
+    """Requires the `admin` scope. Returns 202 if the change needs approval from another user."""
     rest_api.require_scope(request, rest_api.ADMIN)
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
     role = rest_api.resolve_reference(Role, request, "role", slug=body.role)
@@ -159,7 +160,7 @@ def create_group_mapping(request: Request, body: NewMapping) -> Status:
     return Status(201, mapping_as_json(mapping))
 
 
-@router.delete("/group-mappings/{id}", response={204: None}, summary="Let a group give a role no longer")
+@router.delete("/group-mappings/{id}", response={204: None}, summary="Delete an SSO group mapping")
 def delete_group_mapping(request: Request, id: str) -> Status:
     """Requires the `admin` scope.
 
@@ -194,7 +195,8 @@ def _limit_to_calling_token(calling_token: Token, body: NewToken) -> datetime | 
     """Return the new token's expiry, capped at the calling token's. Raises ForbiddenError for additional scopes."""
     if extra_scopes := sorted(set(body.scopes) - set(calling_token.scopes) - {"read"}):  # every token can read
         raise ForbiddenError(
-            f"This token has not the scope {extra_scopes[0]} itself, so it gives none. Use the profile."
+            f"Cannot grant the {extra_scopes[0]} scope because the calling token does not have it. Create the "
+            "token from your profile page instead."
         )
     expiries = [expiry for expiry in (body.expires_at, calling_token.expires_at) if expiry is not None]
     return min(expiries, default=None)

@@ -10,31 +10,31 @@ from apps.accounts.models import Organisation, Role
 from apps.accounts.rest_api.tokens import SCOPES
 
 SCOPE_LABELS = {
-    "read": "Read: everything you may see",
-    "write": "Write: incidents, rollbacks, deployments, updates, ticks, pause and resume",
-    "approve": "Approve: votes as you, without asking for the password again",
-    "admin": "Administer: connections, services, people, publication, freezes",
+    "read": "Read: view everything you have access to",
+    "write": "Write: manage incidents, rollbacks, deployments, updates and checklists; pause and resume runs",
+    "approve": "Approve: approve or reject as you, without re-entering your password",
+    "admin": "Admin: manage connections, services, users, publishing and freezes",
 }
 
 
 class TokenForm(forms.Form):
     """Creates a personal API token."""
 
-    name = forms.CharField(label="What it is for", max_length=120)
+    name = forms.CharField(label="Token name", max_length=120)
     scopes = forms.MultipleChoiceField(
-        label="What it may do",
+        label="Scopes",
         choices=[(scope, SCOPE_LABELS[scope]) for scope in SCOPES],
         initial=["read"],
         widget=forms.CheckboxSelectMultiple,
     )
     days = forms.TypedChoiceField(
-        label="Ends after",
-        choices=[("30", "30 days"), ("90", "90 days"), ("365", "a year"), ("", "never")],
+        label="Expiration",
+        choices=[("30", "30 days"), ("90", "90 days"), ("365", "1 year"), ("", "Never")],
         coerce=int,
         empty_value=None,
         required=False,
         initial="90",
-        help_text="One that may approve ends after 90 days at the latest.",
+        help_text="Tokens with the approve scope expire after at most 90 days.",
     )
 
 
@@ -43,7 +43,10 @@ class ServiceTokenForm(TokenForm):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        scope_labels = {"read": "Read: what those inside see", "write": "Write: deployments, incidents, updates, ticks"}
+        scope_labels = {
+            "read": "Read: view internal data",
+            "write": "Write: deployments, incidents, updates and checklists",
+        }
         cast(forms.MultipleChoiceField, self.fields["scopes"]).choices = list(scope_labels.items())
         self.fields["scopes"].initial = ["read", "write"]
         self.fields["days"].help_text = ""
@@ -52,7 +55,9 @@ class ServiceTokenForm(TokenForm):
 class MappingForm(forms.Form):
     """Maps an SSO group to a role."""
 
-    group = forms.CharField(label="Group", max_length=200, help_text="Its name or id, as the service writes it.")
+    group = forms.CharField(
+        label="Group", max_length=200, help_text="The group name or ID, exactly as your identity provider sends it."
+    )
     role = forms.ChoiceField(label="Role")
 
     def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:

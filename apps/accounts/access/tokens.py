@@ -35,13 +35,13 @@ def create_token(
     """Create a token for `person`, or a service token if `person` is None. Return (token, secret).
 
     Only administrators can create service tokens. A personal token can only be created by its owner, because it can
-    vote as them. A token with the `approve` scope expires after at most 90 days. Raises InvalidInputError for an
+    approve as them. A token with the `approve` scope expires after at most 90 days. Raises InvalidInputError for an
     unknown scope.
     """
     if person is None:
         may(by, ADMINISTER, organisation).raise_if_denied()
     elif by is not SYSTEM and by.pk != person.pk:
-        raise ForbiddenError("A token acts as its person, so only they can create it.")
+        raise ForbiddenError("Personal tokens can only be created by their owner.")
     requested_scopes = _clean_scopes(scopes)
     if by is not SYSTEM:
         _reject_unusable_token(person, requested_scopes, expires_at)
@@ -49,7 +49,7 @@ def create_token(
         max_expiry = timezone.now() + MAX_APPROVE_TOKEN_LIFETIME
         expires_at = min(expires_at or max_expiry, max_expiry)
     if not name.strip():
-        raise InvalidInputError("name: say what the token is for.", field="name")
+        raise InvalidInputError("name: enter a token name.", field="name")
     prefix, secret, secret_hash = tokens.generate_secret()
     token = Token.objects.create(
         organisation=organisation,
@@ -73,7 +73,7 @@ def revoke_token(token: Token, *, by: Actor) -> Token:
     if by is SYSTEM or token.person_id is None or by.pk != token.person_id:
         may(by, ADMINISTER, token).raise_if_denied()
     if token.revoked_at is not None:
-        raise ApplicationError(f"The token {token.name} is already revoked.", state="revoked")
+        raise ApplicationError(f"Token {token.name} has already been revoked.", state="revoked")
     token.revoked_at = timezone.now()
     token.save(update_fields=["revoked_at"])
     record_event(TOKEN_REVOKED, token, by=by, name=token.name, owner=_get_owner_name(token))
@@ -83,9 +83,11 @@ def revoke_token(token: Token, *, by: Actor) -> Token:
 def _reject_unusable_token(person: Person | None, scopes: list[str], expires_at: datetime | None) -> None:
     """Reject a token that could never be used as requested, since it would be misleading in the token list."""
     if person is None and (unsupported_scopes := sorted(set(scopes) - SERVICE_SCOPES)):
-        raise InvalidInputError(f"scopes: a service reports; {unsupported_scopes[0]} is for people.", field="scopes")
+        raise InvalidInputError(
+            f"scopes: service tokens cannot have the {unsupported_scopes[0]} scope.", field="scopes"
+        )
     if expires_at is not None and expires_at <= timezone.now():
-        raise InvalidInputError("expires_at: this is over already.", field="expires_at")
+        raise InvalidInputError("expires_at: must be in the future.", field="expires_at")
 
 
 def _clean_scopes(scopes: Iterable[str]) -> list[str]:
@@ -93,7 +95,7 @@ def _clean_scopes(scopes: Iterable[str]) -> list[str]:
     if unknown_scopes := [scope for scope in unique_scopes if scope not in tokens.SCOPES]:
         valid_scopes = ", ".join(tokens.SCOPES)
         raise InvalidInputError(
-            f"scopes: there is no scope {unknown_scopes[0]}. There are: {valid_scopes}.", field="scopes"
+            f"scopes: unknown scope {unknown_scopes[0]}. Valid scopes: {valid_scopes}.", field="scopes"
         )
     return unique_scopes
 

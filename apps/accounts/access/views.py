@@ -71,7 +71,10 @@ def service_tokens(request: Request) -> HttpResponse:
                 new_token_context = _create_service_token(request, form.cleaned_data)
     token_list = Token.objects.filter(organisation=request.organisation, person=None).order_by("-created_at")
     context = {"tokens": token_list, "form": ServiceTokenForm() if new_token_context else form, **new_token_context}
-    status = 201 if new_token_context else 400 if request.method == "POST" else 200
+    if new_token_context:
+        status = 201
+    else:
+        status = 400 if request.method == "POST" else 200
     return render(request, "accounts/service_tokens.html", context, status=status)
 
 
@@ -81,7 +84,7 @@ def revoke_service_token(request: Request, token_id: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     token = rest_api.get_or_404(Token, request, pk=token_id)
     tokens.revoke_token(token, by=request.person)
-    messages.info(request, f"The token {token.name} no longer works.")
+    messages.info(request, f"Token {token.name} revoked.")
     if token.person_id is not None:
         return redirect("accounts:person", token.person_id)
     return redirect("accounts:service_tokens")
@@ -94,7 +97,11 @@ def reset_mfa(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
     mfa.reset_factors(person, by=request.person)
-    messages.info(request, f"{person.name} signs in with the password alone now, and was signed out everywhere.")
+    messages.info(
+        request,
+        f"Two-factor authentication was reset for {person.name}. They were signed out of all sessions and can now "
+        "sign in with only their password.",
+    )
     return redirect("accounts:person", person.pk)
 
 

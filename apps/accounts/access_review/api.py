@@ -22,18 +22,18 @@ router = Router(tags=["people"])
 class Seen(rest_api.Body):
     """Identifies the version of the access list that was reviewed."""
 
-    seal: str = Field(min_length=64, max_length=64, description="The `seal` of GET /access-review.")
+    seal: str = Field(min_length=64, max_length=64, description="The `seal` value from GET /access-review.")
 
 
 class Demand(rest_api.Body):
-    """Whether people who administer or approve must use MFA."""
+    """Whether administrators and approvers must use two-factor authentication."""
 
     demanded: bool
 
 
-@router.get("/access-review", response=dict, summary="Who has which access, and whether it was confirmed this quarter")
+@router.get("/access-review", response=dict, summary="Get the current access review")
 def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Lists active people with their roles, permissions, last sign-in, MFA factors and tokens. Administrators only.
+    """Lists active users with their roles, permissions, last sign-in, 2FA methods and tokens. Administrators only.
 
     `people` is one page and `next` points to the following page. `seal` is a hash of the whole list.
     """
@@ -51,7 +51,7 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> dic
     }
 
 
-@router.post("/access-review/confirmations", response={201: dict}, summary="Confirm who has access, for this quarter")
+@router.post("/access-review/confirmations", response={201: dict}, summary="Confirm this quarter's access review")
 @rest_api.idempotent
 def create_access_confirmation(request: Request, body: Seen) -> Status:
     """Returns 409 if any access has changed since the list was read. Requires the `admin` scope."""
@@ -60,7 +60,7 @@ def create_access_confirmation(request: Request, body: Seen) -> Status:
     return Status(201, _serialize_review(review))
 
 
-@router.get("/access-review/confirmations", response=dict, summary="Every confirmation, with what was confirmed")
+@router.get("/access-review/confirmations", response=dict, summary="List completed access reviews")
 def list_access_confirmations(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first. Administrators only."""
     may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
@@ -70,9 +70,9 @@ def list_access_confirmations(request: Request, listing: Query[rest_api.Listing]
     )
 
 
-@router.put("/second-factor", response=dict, summary="Require a second factor of everybody who administers or approves")
+@router.put("/second-factor", response=dict, summary="Set the 2FA requirement for administrators and approvers")
 def set_second_factor(request: Request, body: Demand) -> dict[str, Any]:
-    """To require MFA, you must have it set up yourself. Requires the `admin` scope."""
+    """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     organisation = mfa_policy.set_required(request.organisation, body.demanded, by=rest_api.require_person(request))
     required_since = organisation.second_factor_since

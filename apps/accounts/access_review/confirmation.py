@@ -52,11 +52,12 @@ def get_review_status(organisation: Organisation) -> ReviewStatus:
     is_up_to_date = is_new_organisation or (
         latest_review is not None and latest_review.quarter in {previous_quarter, _format_quarter(today)}
     )
+    next_quarter_start = _get_quarter_start(quarter_start + timedelta(days=100))  # a quarter has at most 92 days
     return ReviewStatus(
-        _format_quarter(today),
-        _get_quarter_start(quarter_start + timedelta(days=100)) - timedelta(days=1),
-        latest_review,
-        "" if is_up_to_date else previous_quarter,
+        quarter=_format_quarter(today),
+        ends_on=next_quarter_start - timedelta(days=1),
+        latest_review=latest_review,
+        overdue_quarter="" if is_up_to_date else previous_quarter,
     )
 
 
@@ -82,7 +83,8 @@ def confirm(organisation: Organisation, *, reviewed_digest: str, by: Person) -> 
     entries = listing.list_access_entries(locked_organisation)
     if reviewed_digest != listing.compute_digest(entries):
         raise ApplicationError(
-            "Somebody's access was changed since you opened the list. Nothing was confirmed; look again."
+            "Access has changed since you opened this list, so the review was not confirmed. Reload the list "
+            "and review it again."
         )
     review = AccessReview.objects.create(
         organisation=locked_organisation,

@@ -27,6 +27,7 @@ CSV_COLUMNS = (
     *("name", "email", "roles", "rights", "rights_in_places"),
     *("last_sign_in", "second_factors", "tokens", "oldest_token", "remarks"),
 )
+# These labels are part of the access list digest: see `compute_digest`.
 FACTOR_LABELS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBAUTHN: "passkey"}
 
 
@@ -67,26 +68,24 @@ class AccessEntry:
         now = timezone.now()
         findings = []
         if self.is_privileged and not self.factors:
-            findings.append("Decides without a second factor")
+            findings.append("Privileged access without 2FA")
         if self.last_sign_in is not None and now - self.last_sign_in > INACTIVITY_THRESHOLD:
-            findings.append(f"Away for {(now - self.last_sign_in).days} days")
+            findings.append(f"No sign-in for {(now - self.last_sign_in).days} days")
         if not self.roles:
-            findings.append("Has no role")
+            findings.append("No role assigned")
         if any(token.approves_without_expiry for token in self.tokens):
-            findings.append("Has a token that may approve for ever")
+            findings.append("Has a non-expiring token with the approve scope")
         return findings
 
 
 def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
     """Return the access of every active person, by name. Runs five queries regardless of the number of people."""
-    people, tokens, factors = (
-        list_holders(organisation.pk),
-        _group_tokens_by_person(organisation),
-        _group_factors_by_user(organisation),
-    )
+    people = list_holders(organisation.pk)
+    tokens = _group_tokens_by_person(organisation)
+    factors = _group_factors_by_user(organisation)
     grants = Grant.objects.select_related("service", "environment__service")
     role_queryset = Role.objects.filter(organisation=organisation).prefetch_related(
-        Prefetch("grants", grants, "given_in")
+        Prefetch("grants", grants, to_attr="prefetched_grants")
     )
     roles = list(role_queryset.order_by("name"))
     role_sets = {frozenset(person.role_ids) for person in people}  # many people share a role set
@@ -138,7 +137,7 @@ def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
             "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.places),
             "last_sign_in": payload["last_sign_in"] or "",
             "tokens": str(len(entry.tokens)),
-            "oldest_token": format_timestamp(entry.tokens[0].created_at) or "" if entry.tokens else "",
+            "oldest_token": (format_timestamp(entry.tokens[0].created_at) or "") if entry.tokens else "",
         }
 
 
@@ -161,7 +160,10 @@ def compute_digest(entries: Sequence[AccessEntry]) -> str:
 def _summarise_roles(roles: Sequence[Any]) -> tuple[tuple[str, ...], frozenset[str], tuple[tuple[str, str], ...]]:
     """Return the roles' names, organisation-wide permissions and scoped permissions."""
     scoped_permissions = {
-        (_format_scope(grant), permission) for role in roles for grant in role.given_in for permission in grant.rights
+        (_format_scope(grant), permission)
+        for role in roles
+        for grant in role.prefetched_grants
+        for permission in grant.rights
     }
     permissions = frozenset(permission for role in roles for permission in role.rights)
     return tuple(role.name for role in roles), permissions, tuple(sorted(scoped_permissions))

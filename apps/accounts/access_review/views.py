@@ -29,7 +29,7 @@ def show_review(request: Request) -> HttpResponse:
         return csv_response(filename, listing.CSV_COLUMNS, listing.iter_csv_rows(entries), downloaded_by=request.person)
     latest_review = status.latest_review
     context = {
-        "entries": search_list(request, entries, get_text=listing.get_search_text, singular="person", plural="people"),
+        "entries": search_list(request, entries, get_text=listing.get_search_text, singular="user", plural="users"),
         "service_tokens": listing.list_service_tokens(request.organisation),
         "digest": listing.compute_digest(entries),
         "review_status": status,
@@ -48,7 +48,7 @@ def confirm_review(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("accounts:access_review"))
     review = confirmation.confirm(request.organisation, reviewed_digest=request.POST.get("seen", ""), by=request.person)
-    messages.success(request, f"You confirmed who has access, for {review.quarter}.")
+    messages.success(request, f"Access review confirmed for {review.quarter}.")
     return redirect("accounts:access_review")
 
 
@@ -59,8 +59,12 @@ def set_mfa_requirement(request: Request) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("accounts:access_review"))
     required = request.POST.get("wanted") == "yes"
     organisation = mfa_policy.set_required(request.organisation, required, by=request.person)
+    # Disabling may still be waiting for approval, in which case there is no success to report.
     if required or organisation.second_factor_since is None:
         messages.success(
-            request, "A second factor is demanded now." if required else "No second factor is demanded now."
+            request,
+            "Two-factor authentication is now required."
+            if required
+            else "Two-factor authentication is no longer required.",
         )
     return redirect("accounts:access_review")

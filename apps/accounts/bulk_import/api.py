@@ -24,14 +24,16 @@ OPENAPI_REQUEST_BODY = {
 class Bringing(rest_api.Body):
     """Options that apply to the whole import."""
 
-    dry_run: bool = Field(False, description="Only say what the list would make.")
-    partly: bool = Field(False, description="Leave out rows that cannot be read; else they refuse the list.")
+    dry_run: bool = Field(False, description="Preview the import without saving.")
+    partly: bool = Field(False, description="Skip invalid rows instead of rejecting the whole import.")
 
 
 class BringingDays(Bringing):
     """Options for an import that contains dates."""
 
-    dates: Literal["", "day", "month"] = Field("", description="What comes first in 03/04/2026.")
+    dates: Literal["", "day", "month"] = Field(
+        "", description="Whether the day or the month comes first in dates such as 03/04/2026."
+    )
 
 
 def handle_import(
@@ -44,7 +46,9 @@ def handle_import(
     rest_api.require_scope(request, scope)
     importer.may(rest_api.get_actor(request)).raise_if_denied()
     if request.content_type not in CONTENT_TYPES:
-        raise InvalidInputError("Send the list as text/csv.", code="unreadable_list", field="Content-Type")
+        raise InvalidInputError(
+            "Unsupported content type. Send the data as text/csv.", code="unreadable_list", field="Content-Type"
+        )
     context = ImportContext(
         request.organisation, rest_api.get_actor(request), {**options.model_dump(), **extra_options}
     )
@@ -54,15 +58,15 @@ def handle_import(
     if preview.invalid_rows and not options.partly:
         first_invalid = preview.invalid_rows[0]
         message = (
-            f"Line {first_invalid.row.line_number}: {first_invalid.error} Nothing was added; "
-            f"{len(preview.invalid_rows)} rows cannot be read."
+            f"Line {first_invalid.row.line_number}: {first_invalid.error} Nothing was imported. Invalid rows: "
+            f"{len(preview.invalid_rows)}."
         )
         raise InvalidInputError(
             message,
             code="unreadable_rows",
             errors=[_serialize_row(checked_row) for checked_row in preview.invalid_rows],
         )
-    message = apply_import(preview, context) if preview.new_rows else "Nothing in it is new."
+    message = apply_import(preview, context) if preview.new_rows else "No new rows to import."
     return {**_serialize_preview(preview), "told": message}
 
 

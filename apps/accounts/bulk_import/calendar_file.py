@@ -18,7 +18,7 @@ PROPERTY_RE = re.compile(
 MIDNIGHT_RE = re.compile(r"(?<=\d{8})T000000$")  # some applications write all-day events this way
 ESCAPE_RE = re.compile(r"\\(.)", re.DOTALL)
 RECURRENCE_YEARS = 3  # how far yearly events are expanded
-NOT_ALL_DAY_MESSAGE = "It is at a time of the day, not a whole day off."
+NOT_ALL_DAY_MESSAGE = "Only all-day events can be imported."
 
 
 def is_calendar(text: str) -> bool:
@@ -30,7 +30,7 @@ def parse_calendar(text: str, today: date) -> Table:
     """Return a row with `day`, `until` and `name` for each all-day event. Cancelled events are skipped."""
     rows = [row for line_number, event in _iter_events(text) for row in _build_event_rows(line_number, event, today)]
     if not rows:
-        raise ParseError("The calendar holds no day.")
+        raise ParseError("The calendar has no events to import.")
     return Table(tuple(rows))
 
 
@@ -68,26 +68,26 @@ def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
 
 def _build_event_rows(line_number: int, event: dict[str, tuple[str, str]], today: date) -> Sequence[Row]:
     """Return the row for an event, or one row per upcoming year for a yearly event."""
-    name = normalise_whitespace(
-        ESCAPE_RE.sub(lambda match: " " if match[1] in "nN" else match[1], event.get("SUMMARY", ("", ""))[1])
-    )
-    start, end = (
-        MIDNIGHT_RE.sub("", event.get(property_name, ("", ""))[1].strip()) for property_name in ("DTSTART", "DTEND")
-    )
+    values = {property_name: value for property_name, (_parameters, value) in event.items()}
+    summary = ESCAPE_RE.sub(lambda match: " " if match[1] in "nN" else match[1], values.get("SUMMARY", ""))
+    name = normalise_whitespace(summary)
+    start = MIDNIGHT_RE.sub("", values.get("DTSTART", "").strip())
+    end = MIDNIGHT_RE.sub("", values.get("DTEND", "").strip())
     cells = {"day": start, "until": "", "name": name}
-    if event.get("STATUS", ("", ""))[1].strip().upper() == "CANCELLED":
+    if values.get("STATUS", "").strip().upper() == "CANCELLED":
         return ()
     if not re.fullmatch(r"\d{8}", start) or (end and not re.fullmatch(r"\d{8}", end)):
         return (Row(line_number, cells, NOT_ALL_DAY_MESSAGE),)
     try:
         first_day = parse_date(start)
+        # DTEND is exclusive.
         last_day = max(first_day, parse_date(end) - timedelta(days=1)) if end else first_day
     except ParseError as error:
         return (Row(line_number, cells, str(error)),)
-    if (rule := event.get("RRULE", ("", ""))[1].strip().upper()) == "":
+    if (rule := values.get("RRULE", "").strip().upper()) == "":
         return (_build_date_range_row(line_number, first_day, last_day, name),)
     if not re.fullmatch(r"FREQ=YEARLY(?:;(?:INTERVAL=1|WKST=\w\w|BYMONTH=\d+|BYMONTHDAY=\d+))*", rule):
-        return (Row(line_number, cells, "It repeats by a rule that is not read here. List its days one by one."),)
+        return (Row(line_number, cells, "Unsupported recurrence rule. Add each date as a separate event."),)
     years = range(max(today.year, first_day.year), today.year + RECURRENCE_YEARS)
     occurrences = [
         first_day.replace(year=year) for year in years if (first_day.month, first_day.day) != (2, 29) or isleap(year)

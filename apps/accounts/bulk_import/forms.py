@@ -18,9 +18,9 @@ DATE_ORDER_CHOICES = (("", ""), (DAY_FIRST, DAY_FIRST), (MONTH_FIRST, MONTH_FIRS
 class ImportForm(forms.Form):
     """Accepts an uploaded file or pasted text."""
 
-    file = forms.FileField(label="A file", required=False, allow_empty_file=True)
+    file = forms.FileField(label="File", required=False, allow_empty_file=True)
     text = forms.CharField(
-        label="Or paste it here",
+        label="Or paste data",
         required=False,
         strip=False,
         widget=forms.Textarea({"class": "code", "rows": 8, "spellcheck": "false"}),
@@ -35,9 +35,8 @@ class ImportForm(forms.Form):
         self.fields["file"].widget.attrs["accept"] = (
             f"{accepted_types},.ics,text/calendar" if kind.accepts_calendars else accepted_types
         )
-        self.fields[
-            "file"
-        ].help_text = f"CSV{', .ics' if kind.accepts_calendars else ''} or text, up to {MAX_SIZE_KB} KB."
+        formats = "CSV, .ics" if kind.accepts_calendars else "CSV"
+        self.fields["file"].help_text = f"{formats} or text, up to {MAX_SIZE_KB} KB."
         self.option_fields = dict(kind.get_option_fields(person))
         if kind.has_dates:
             self.option_fields["dates"] = forms.ChoiceField(
@@ -50,9 +49,11 @@ class ImportForm(forms.Form):
         cleaned_data = super().clean() or {}
         file = cleaned_data.get("file")
         if file is None and not (cleaned_data.get("text") or "").strip():
-            raise forms.ValidationError("Choose a file, or paste the list.")
+            raise forms.ValidationError("Choose a file or paste the data to import.")
         if file is not None and file.size > MAX_SIZE_KB * 1024:
-            raise forms.ValidationError(f"“{file.name[:80]}” is larger than {MAX_SIZE_KB} KB. Split it.")
+            raise forms.ValidationError(
+                f"“{file.name[:80]}” exceeds the {MAX_SIZE_KB} KB limit. Split it into smaller files."
+            )
         return cleaned_data
 
     def read_content(self) -> bytes:

@@ -67,35 +67,32 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
     try:
         text, decoding_note = decode_content(content)
         if not text.strip():
-            raise ParseError("The list is empty.")
+            raise ParseError("There is no data to import.")
         table = _parse_content(importer, text)
         if len(table.rows) > importer.max_rows:
             raise ParseError(
-                f"The list has {len(table.rows)} rows, and {importer.max_rows} are read at once. Split it."
+                f"Too many rows: {len(table.rows)} (maximum {importer.max_rows}). Split the data into smaller imports."
             )
     except ParseError as error:
         raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
     rows, has_ambiguous_dates = _check_rows(importer, context, table)
     notes = [decoding_note, *table.notes]
-    if has_ambiguous_dates and (
-        date_order := infer_date_order(cell for row in table.rows for cell in row.cells.values())
-    ):
-        rows, has_ambiguous_dates = _check_rows(
-            importer, replace(context, options={**context.options, "dates": date_order}), table
-        )
-        notes.append(f"In its days the {date_order} comes first, as some of them show.")
+    all_cells = (cell for row in table.rows for cell in row.cells.values())
+    if has_ambiguous_dates and (date_order := infer_date_order(all_cells)):
+        # A date such as 25/04/2026 reveals the order, so check the rows again with it.
+        context_with_order = replace(context, options={**context.options, "dates": date_order})
+        rows, has_ambiguous_dates = _check_rows(importer, context_with_order, table)
+        notes.append(f"Date format detected from the data: {date_order} first.")
     return ImportPreview(importer, text, rows, tuple(filter(None, notes)), has_ambiguous_dates)
 
 
 def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     """Save the new rows and return the follow-up message. An ApplicationError reports how many were saved.
 
-    Rows are saved in batches, because one long transaction would block every vote and freeze in the organisation.
+    Rows are saved in batches, because one long transaction would block every approval and freeze in the organisation.
     """
-    importer, values = (
-        preview.importer,
-        [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry],
-    )
+    importer = preview.importer
+    values = [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry]
     batch_messages = [""]
     for start in range(0, len(values), importer.batch_size):
         try:
@@ -105,7 +102,7 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
             if not start:
                 raise
             progress_text = (
-                f"{start} of {importer.format_count(len(values))} were added; bring the list again for the others."
+                f"Imported {start} of {importer.format_count(len(values))}. Run the import again to add the rest."
             )
             raise ApplicationError(f"{error.message} {progress_text}", code=error.code, added=start) from error
     return max(batch_messages, key=len)  # some batches return a fuller message
@@ -142,5 +139,5 @@ def _check_row(row: Row, parse_row: RowParser, first_line_by_key: dict[Any, int]
     entry = parse_row(row.cells)
     first_line = first_line_by_key.setdefault(entry.key, row.line_number)
     if first_line != row.line_number and not entry.skip_reason:
-        entry = ImportEntry(entry.key, entry.summary, skip_reason=f"Stands on line {first_line} already.")
+        entry = ImportEntry(entry.key, entry.summary, skip_reason=f"Duplicate of line {first_line}.")
     return CheckedRow(row, entry)

@@ -19,7 +19,7 @@ MAX_HEADER_SEARCH_ROWS = 10  # a title may precede the header row
 WORKBOOK_SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 CODE_FENCE_RE = re.compile(r"^```+[ \t]*\w*[ \t]*$", re.MULTILINE)  # Markdown fence around a pasted table
 NumberedRows = list[tuple[int, list[str]]]  # (starting line number, cells) for each row
-SAVE_AS_CSV_MESSAGE = "This is a workbook, not a list. Save it as CSV, or copy its cells and paste them."
+SAVE_AS_CSV_MESSAGE = "Spreadsheet files are not supported. Save the file as CSV, or copy and paste its cells."
 
 
 @dataclass(frozen=True)
@@ -61,7 +61,7 @@ class Table:
 def decode_content(content: bytes) -> tuple[str, str]:
     """Return the decoded text, and a note if the encoding had to be guessed. Raises ParseError."""
     if len(content) > MAX_SIZE_KB * 1024:
-        raise ParseError(f"The list is larger than {MAX_SIZE_KB} KB. Split it.")
+        raise ParseError(f"The data exceeds the {MAX_SIZE_KB} KB limit. Split it into smaller imports.")
     if content.startswith(WORKBOOK_SIGNATURES):
         raise ParseError(SAVE_AS_CSV_MESSAGE)
     note = ""
@@ -69,9 +69,9 @@ def decode_content(content: bytes) -> tuple[str, str]:
         text = content.decode("utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
     except UnicodeDecodeError:
         text = content.decode("cp1252", "replace")
-        note = "The file is not in UTF-8. It was read as western Windows writes: look whether the names are right."
+        note = "The file is not valid UTF-8 and was read as Windows-1252. Check that names are displayed correctly."
     if "\0" in text:
-        raise ParseError("This is not a text. Save the list as CSV.")
+        raise ParseError("The file is not a text file. Save it as CSV.")
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
     return CODE_FENCE_RE.sub("", text), note
 
@@ -91,6 +91,7 @@ def parse_table(text: str, columns: Sequence[Column], default_columns: Sequence[
         for column in reversed(columns)
         for heading in (*reversed(column.aliases), column.name)
     }
+    # The right separator is the one that yields the most recognised headings.
     best_rows, parse_error = max(candidates, key=lambda candidate: _find_header_row(candidate[0], column_by_heading)[1])
     header_index, score = _find_header_row(best_rows, column_by_heading)
     if score and parse_error:
@@ -100,15 +101,13 @@ def parse_table(text: str, columns: Sequence[Column], default_columns: Sequence[
     column_names, unused_headings = _map_headings(best_rows[header_index][1], column_by_heading)
     if missing := [column.title for column in columns if column.required and column.name not in column_names]:
         present_headings = ", ".join(f"“{excerpt(cell)}”" for cell in best_rows[header_index][1] if cell)
-        raise ParseError(
-            f"The list has no column {' and no column '.join(missing)}. Its columns are {present_headings}."
-        )
+        raise ParseError(f"Missing required columns: {', '.join(missing)}. Columns found: {present_headings}.")
     rows = tuple(
         _build_row(line_number, cells, column_names)
         for line_number, cells in best_rows[header_index + 1 :]
-        if cells != best_rows[header_index][1]
+        if cells != best_rows[header_index][1]  # skip repeated header rows
     )
-    return Table(rows, (f"Not used: {', '.join(unused_headings)}.",) if unused_headings else ())
+    return Table(rows, (f"Ignored columns: {', '.join(unused_headings)}.",) if unused_headings else ())
 
 
 def _extract_declared_separator(text: str) -> tuple[str, str]:
@@ -129,23 +128,17 @@ def _parse_rows(text: str, separator: str) -> tuple[NumberedRows, ParseError | N
                 rows.append((line_number, cells))
             line_number = reader.line_num + 1
     except csv.Error:
-        message = f"In the row on line {line_number} a quotation mark is not closed, or stands within a text."
+        message = f"Line {line_number} has an unclosed or misplaced quotation mark."
         return rows, ParseError(message)
     return rows, None
 
 
 def _find_header_row(rows: NumberedRows, column_by_heading: Mapping[str, str]) -> tuple[int, int]:
     """Return the index of the header row and the number of recognised headings in it."""
-    scores = [
-        len(
-            {
-                column_by_heading[_normalise_heading(cell)]
-                for cell in cells
-                if _normalise_heading(cell) in column_by_heading
-            }
-        )
-        for _, cells in rows[:MAX_HEADER_SEARCH_ROWS]
-    ]
+    scores = []
+    for _, cells in rows[:MAX_HEADER_SEARCH_ROWS]:
+        headings = map(_normalise_heading, cells)
+        scores.append(len({column_by_heading[heading] for heading in headings if heading in column_by_heading}))
     return (scores.index(max(scores)), max(scores)) if scores else (0, 0)
 
 
@@ -164,7 +157,7 @@ def _build_row(line_number: int, cells: Sequence[str], names: Sequence[str]) -> 
         return Row(
             line_number,
             cells_by_name,
-            "It has more cells than there are columns. Put a text with a separator in quotes.",
+            "This row has more cells than there are columns. Quote any value that contains the separator.",
         )
     return Row(line_number, cells_by_name)
 
@@ -176,17 +169,18 @@ def _parse_headerless(
     candidates = [
         [(line_number, _strip_trailing_blanks(cells)) for line_number, cells in rows] for rows in parsed_candidates
     ]
-    if default_columns and (
-        single_row := next(
-            (rows for rows in candidates if len(rows) == 1 and len(rows[0][1]) > len(default_columns)), None
-        )
-    ):
-        candidates = [[(single_row[0][0], [cell]) for cell in single_row[0][1] if cell]]
+    single_row = next(
+        (rows[0] for rows in candidates if len(rows) == 1 and len(rows[0][1]) > len(default_columns)), None
+    )
+    if default_columns and single_row:
+        row_line_number, row_cells = single_row
+        candidates = [[(row_line_number, [cell]) for cell in row_cells if cell]]
+    # There is one candidate per separator. Use the one with the most columns that still fits `default_columns`.
     widths = [max((len(cells) for _, cells in rows), default=0) for rows in candidates]
     widest = max((width for width in widths if width <= len(default_columns)), default=0)
     if not widest:
         titles = ", ".join(column.title for column in columns)
-        raise ParseError(f"The first row does not name the columns. Write them above the list: {titles}.")
+        raise ParseError(f"No header row found. Add a first row with the column names: {titles}.")
     return Table(
         tuple(
             _build_row(line_number, cells, default_columns) for line_number, cells in candidates[widths.index(widest)]
@@ -201,7 +195,6 @@ def _strip_trailing_blanks(cells: Sequence[str]) -> list[str]:
 
 def _normalise_heading(heading: str) -> str:
     """Normalise a heading for comparison: “E-Mail Address [Required]” is emailaddress, “Téléphone” telephone."""
-    decomposed = unicodedata.normalize(
-        "NFKD", re.sub(r"[\[(][^\[\](){}]*[\])]", "", normalise_whitespace(heading).casefold())
-    )
+    without_brackets = re.sub(r"[\[(][^\[\](){}]*[\])]", "", normalise_whitespace(heading).casefold())
+    decomposed = unicodedata.normalize("NFKD", without_brackets)
     return re.sub(r"[\W_]+", "", "".join(char for char in decomposed if not unicodedata.combining(char)))

@@ -83,10 +83,11 @@ def _render_page(request: Request, importer: Importer, form: ImportForm, preview
         cast(QueryDict, form.data)["text"] = preview.text
     preview_or_empty = preview or ImportPreview(importer, "", (), ())
     sections = (
-        ("Cannot be read", "broken", preview_or_empty.invalid_rows),
+        ("Invalid", "broken", preview_or_empty.invalid_rows),
         ("New", "", preview_or_empty.new_rows),
-        ("Nothing to do", "", preview_or_empty.skipped_rows),
+        ("Skipped", "", preview_or_empty.skipped_rows),
     )
+    # Each group is (title, CSS class, rows shown, number of rows not shown, total).
     groups = [
         (title, tone, section_rows[:MAX_PREVIEW_ROWS], len(section_rows) - MAX_PREVIEW_ROWS, len(section_rows))
         for title, tone, section_rows in sections

@@ -32,6 +32,6 @@ def get_organisation(slug: str) -> Organisation:
     """Return the organisation with this slug, or raise CommandError."""
     organisation = Organisation.objects.filter(slug=slug.lower()).first()
     if organisation is None:
-        existing_slugs = ", ".join(Organisation.objects.order_by("slug").values_list("slug", flat=True)) or "none yet"
-        raise CommandError(f"There is no organisation {slug}. There are: {existing_slugs}.")
+        existing_slugs = ", ".join(Organisation.objects.order_by("slug").values_list("slug", flat=True)) or "none"
+        raise CommandError(f"Organisation {slug} not found. Available organisations: {existing_slugs}.")
     return organisation

@@ -22,14 +22,16 @@ router = Router(tags=["people"])
 
 
 class NewRotation(rest_api.Body):
-    """The ordered members of the rotation. An empty list deletes the rotation."""
+    """An on-call schedule. `people` lists its members in shift order; an empty list deletes the schedule."""
 
-    people: list[str] = Field(max_length=rotations.MAX_PEOPLE, description="Ids of GET /people.")
-    role: str | None = Field(None, description="Whose calls they take: a slug of GET /roles.")
-    days: int = Field(7, description="How long a turn lasts.")
-    first_day: date | None = Field(None, description="On which the turn of the first begins; today when absent.")
+    people: list[str] = Field(max_length=rotations.MAX_PEOPLE, description="User IDs from GET /people.")
+    role: str | None = Field(
+        None, description="The role whose notifications go to the on-call user: a slug from GET /roles."
+    )
+    days: int = Field(7, description="Shift length in days.")
+    first_day: date | None = Field(None, description="Start date of the first user's shift. Defaults to today.")
     hands_over_at: time = time(9)
-    time_zone: str = Field("", description="The organisation's own when absent.")
+    time_zone: str = Field("", description="Defaults to the organisation's time zone.")
 
 
 class NewCover(rest_api.Body):
@@ -41,14 +43,14 @@ class NewCover(rest_api.Body):
     reason: str = ""
 
 
-@router.get("/on-call", response=dict, summary="Who is on call now, and whose turn comes next")
+@router.get("/on-call", response=dict, summary="List current and upcoming on-call shifts")
 def list_on_call(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """In escalation order. `person` is null if everyone in the rotation has been deactivated."""
+    """Schedules are sorted by escalation level. `person` is null if every member has been deactivated."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     return _paginate_rotations(request)
 
 
-@router.put("/on-call/{duty}", response=dict, summary="Say who takes turns being on call")
+@router.put("/on-call/{duty}", response=dict, summary="Set an on-call schedule")
 def set_rotation(request: Request, duty: str, body: NewRotation) -> dict[str, Any]:
     """`duty` is primary, secondary or manager. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -62,10 +64,10 @@ def set_rotation(request: Request, duty: str, body: NewRotation) -> dict[str, An
     return _paginate_rotations(request)
 
 
-@router.post("/on-call/{duty}/covers", response={201: dict}, summary="Put somebody on call out of turn")
+@router.post("/on-call/{duty}/covers", response={201: dict}, summary="Create an on-call override")
 @rest_api.idempotent
 def create_cover(request: Request, duty: str, body: NewCover) -> Status:
-    """Allowed for administrators and members of the rotation."""
+    """Allowed for administrators and members of the on-call schedule."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     rotation = rest_api.get_or_404(Rotation, request, duty=duty)
     rotations.may_override(rest_api.require_person(request), rotation).raise_if_denied()

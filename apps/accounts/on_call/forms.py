@@ -15,7 +15,7 @@ from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.picker import Picker
 
 EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
-SHIFT_LENGTH_CHOICES = ((7, "every week"), (1, "every day"), (14, "every two weeks"))
+SHIFT_LENGTH_CHOICES = ((7, "Weekly"), (1, "Daily"), (14, "Every two weeks"))
 DEFAULT_ROLE_BY_DUTY = {
     "primary": "on-call-engineer",
     "secondary": "on-call-engineer",
@@ -27,21 +27,21 @@ class RotationForm(forms.Form):
     """The members of a rotation, their order and the handover time."""
 
     role = forms.ModelChoiceField(
-        label="Is called when a rule names",
+        label="On call for role",
         queryset=Role.objects.none(),
         required=False,
-        empty_label="no role",
-        help_text="Then only who is on call is woken, not everybody who holds the role.",
+        empty_label="No role",
+        help_text="Notifications for this role go only to the on-call user, not to everyone with the role.",
     )
-    days = forms.TypedChoiceField(label="They hand over", choices=SHIFT_LENGTH_CHOICES, coerce=int)
+    days = forms.TypedChoiceField(label="Handover frequency", choices=SHIFT_LENGTH_CHOICES, coerce=int)
     hands_over_at = forms.TimeField(
-        label="At", initial=time(9), widget=forms.TimeInput({"type": "time"}, format="%H:%M")
+        label="Handover time", initial=time(9), widget=forms.TimeInput({"type": "time"}, format="%H:%M")
     )
     first_day = forms.DateField(
-        label="The turn of the first begins on",
+        label="First shift start date",
         required=False,
         widget=forms.DateInput({"type": "date"}, format="%Y-%m-%d"),
-        help_text="Empty: today.",
+        help_text="Defaults to today.",
     )
     time_zone = forms.CharField(label="Time zone", max_length=64, required=False)
 
@@ -61,12 +61,12 @@ class RotationForm(forms.Form):
         cast(forms.ModelChoiceField, self.fields["role"]).queryset = roles
         days_field = cast(forms.TypedChoiceField, self.fields["days"])
         if rotation and rotation.days not in dict(SHIFT_LENGTH_CHOICES):
-            days_field.choices = [*SHIFT_LENGTH_CHOICES, (rotation.days, f"every {rotation.days} days")]
+            days_field.choices = [*SHIFT_LENGTH_CHOICES, (rotation.days, f"Every {rotation.days} days")]
         people_picker.preload(person_ids)
         for position in range(len(person_ids) + EXTRA_PERSON_FIELDS):
-            name, label = f"person_{position}", f"{position + 1}." if position else "First"
+            name, label = f"person_{position}", f"User {position + 1}"
             person_id = person_ids[position] if position < len(person_ids) else None
-            self.fields[name] = PickerField(label=label, required=False, empty="nobody", initial=person_id)
+            self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=person_id)
             bind_pickers(self, **{name: people_picker})
         self.order_fields([name for name in self.fields if name.startswith("person_")])
 
@@ -91,10 +91,10 @@ def _rebase_on_current_shift(rotation: Rotation) -> tuple[list[Any], date]:
 class OverrideForm(forms.Form):
     """The person and period of an on-call override."""
 
-    person = PickerField(label="Who")
-    starts_at = LocalDateTimeField(label="From", ahead=True)
-    ends_at = LocalDateTimeField(label="Until", ahead=True, help_text="Both in your time zone.")
-    reason = forms.CharField(label="Why", max_length=200, required=False)
+    person = PickerField(label="User")
+    starts_at = LocalDateTimeField(label="Start", ahead=True)
+    ends_at = LocalDateTimeField(label="End", ahead=True, help_text="Times are in your time zone.")
+    reason = forms.CharField(label="Reason", max_length=200, required=False)
 
     def __init__(self, rotation: Rotation, people_picker: Picker, data: Any = None) -> None:
         super().__init__(data, auto_id=f"cover_{rotation.duty}_%s")

@@ -49,18 +49,21 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
             days = expand_date_range(days[0], parse_date(cells["until"], context.date_order), day_text)
         name, worked = normalise_whitespace(cells.get("name", "") or name), _parse_boolean(cells.get("worked", ""))
         if len(name) > 120 or not name.isprintable():
-            raise ParseError("The name of a day is one line of at most 120 characters.")
+            raise ParseError("The name must be a single line of at most 120 characters.")
         new_days = [day for day in days if day >= today and day not in calendar.closed and day not in calendar.worked]
         date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
-        skip_reason = "" if new_days else "Is over." if days[-1] < today else "Is known already."
+        if new_days:
+            skip_reason = ""
+        else:
+            skip_reason = "Date is in the past." if days[-1] < today else "Already in the calendar."
         if (
             new_days
             and not worked
             and calendar.public_holidays is not None
             and all(day in calendar.public_holidays for day in new_days)
         ):
-            skip_reason = f"Is a public holiday of {calendar.region} already."
-        summary = f"{date_range} {name or 'Closed'}{', worked all the same' if worked else ''}"
+            skip_reason = f"Already a public holiday in {calendar.region}."
+        summary = f"{date_range} {name or 'Closed'}{' (working day)' if worked else ''}"
         return ImportEntry((days[0], days[-1]), summary, [(day, name, worked) for day in new_days], skip_reason)
 
     return parse_row
@@ -78,7 +81,7 @@ def add_holidays(context: ImportContext, entries: Sequence[Sequence[HolidayRow]]
         closed=[(day, name) for day, (name, worked) in days.items() if not worked],
         worked=[day for day, (_, worked) in days.items() if worked],
     )
-    return "What is due in business days counts them from now on."
+    return "Due dates in business days now take these dates into account."
 
 
 def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
@@ -90,7 +93,7 @@ def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
 def _parse_boolean(cell: str) -> bool:
     normalised = cell.strip().casefold()
     if normalised not in TRUE_VALUES | FALSE_VALUES:
-        raise ParseError(f"“{excerpt(cell)}” under Worked is neither yes nor no.")
+        raise ParseError(f"Invalid value “{excerpt(cell)}” in the Worked column: expected yes or no.")
     return normalised in TRUE_VALUES
 
 
@@ -98,7 +101,7 @@ HOLIDAY_IMPORTER = Importer(
     slug="holidays",
     singular="holiday",
     plural="holidays",
-    intro="A calendar file (.ics) of your country, school or company, or a table with a day in each row.",
+    intro="Import a holiday calendar (.ics) or a table with one date per row.",
     list_title="Working days",
     list_url_name="accounts:holidays",
     columns=COLUMNS,

@@ -79,16 +79,16 @@ def create_override(
     rotation = Rotation.objects.select_for_update(no_key=True).get(pk=rotation.pk)
     may_override(by, rotation).raise_if_denied()
     if not person.active:
-        raise ApplicationError(f"{person.name} has been deactivated, so nobody could call them. Nothing was changed.")
+        raise ApplicationError(f"{person.name} is deactivated and cannot be on call. Nothing was changed.")
     if starts_at > timezone.now() + MAX_OVERRIDE_LEAD_TIME:
-        raise InvalidInputError("That is more than a year ahead.", field="starts_at")
+        raise InvalidInputError("The start time must be within the next year.", field="starts_at")
     if not (starts_at < ends_at <= starts_at + MAX_OVERRIDE_DURATION):
-        raise InvalidInputError("It ends after it starts, at most 60 days later.", field="ends_at")
+        raise InvalidInputError("The end time must be after the start time and at most 60 days later.", field="ends_at")
     if ends_at <= timezone.now():
-        raise InvalidInputError("That is over already.", field="ends_at")
+        raise InvalidInputError("The end time must be in the future.", field="ends_at")
     reason = " ".join(reason.split())
     if len(reason) > 200 or not reason.isprintable():
-        raise InvalidInputError("The reason is one line of at most 200 characters.", field="reason")
+        raise InvalidInputError("The reason must be a single line of at most 200 characters.", field="reason")
     override = Cover.objects.create(
         organisation_id=rotation.organisation_id,
         rotation=rotation,
@@ -120,20 +120,20 @@ def end_override(override: Cover, *, by: Person) -> None:
 
 def _validate_rotation(duty: str, people: Sequence[Person], days: int, zone: str) -> None:
     if duty not in Duty.values:
-        raise InvalidInputError("Somebody is on call as primary, secondary or manager.", field="duty")
+        raise InvalidInputError("Invalid duty: expected primary, secondary or manager.", field="duty")
     if not 1 <= days <= MAX_SHIFT_DAYS:
-        raise InvalidInputError(f"A turn lasts from 1 to {MAX_SHIFT_DAYS} days.", field="days")
+        raise InvalidInputError(f"Shift length must be between 1 and {MAX_SHIFT_DAYS} days.", field="days")
     if zone not in get_zone_names():
-        raise InvalidInputError("There is no such time zone. Write it like Europe/London.", field="time_zone")
+        raise InvalidInputError("Unknown time zone. Use a name such as Europe/London.", field="time_zone")
     if len(people) > MAX_PEOPLE:
-        raise InvalidInputError(f"At most {MAX_PEOPLE} people take turns.", field="people")
+        raise InvalidInputError(f"An on-call schedule can have at most {MAX_PEOPLE} users.", field="people")
     if deactivated_names := [person.name for person in people if not (person.active or person.is_invited)]:
-        raise InvalidInputError(f"{', '.join(deactivated_names)} cannot be called: deactivated.", field="people")
+        raise InvalidInputError(f"Deactivated users cannot be on call: {', '.join(deactivated_names)}.", field="people")
 
 
 def _describe_rotation(people: Sequence[Person], rotation: Rotation) -> str:
     if not people:
-        return "nobody any more."
+        return "schedule removed."
     frequency = {1: "every day", 7: "every week"}.get(rotation.days, f"every {rotation.days} days")
     handover_time = f"{rotation.hands_over_at:%H:%M} {rotation.time_zone}"
-    return f"{', '.join(person.name for person in people)}. Handed over {frequency} at {handover_time}."
+    return f"{', '.join(person.name for person in people)}. Handover {frequency} at {handover_time}."

@@ -43,7 +43,9 @@ def list_rotations(organisation_id: Any) -> list[Rotation]:
     turns = Turn.objects.select_related("person")
     overrides = Cover.objects.filter(ends_at__gt=timezone.now()).select_related("person")
     queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role")
-    prefetched = queryset.prefetch_related(Prefetch("turns", turns, "order"), Prefetch("covers", overrides, "covered"))
+    prefetched = queryset.prefetch_related(
+        Prefetch("turns", turns, to_attr="order"), Prefetch("covers", overrides, to_attr="covered")
+    )
     return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
 
 
@@ -64,12 +66,8 @@ def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
     ]
     if active_overrides:
         override = max(active_overrides, key=lambda candidate: candidate.created_at)
-        return OnCall(
-            rotation,
-            override.person,
-            override.ends_at,
-            scheduled_person if scheduled_person != override.person else None,
-        )
+        replaced_person = scheduled_person if scheduled_person != override.person else None
+        return OnCall(rotation, override.person, until=override.ends_at, replaced_person=replaced_person)
     return OnCall(rotation, scheduled_person, shift.ends_at) if scheduled_person else None
 
 
@@ -144,7 +142,8 @@ class Shift:
 
 def get_shift_at(pattern: ShiftPattern, timestamp: datetime) -> Shift:
     """Return the shift that contains `timestamp`. The instant of a handover belongs to the new shift."""
-    shift = get_shift(pattern, (timestamp.astimezone(pattern.zone).date() - pattern.first_day).days // pattern.days)
+    days_since_start = (timestamp.astimezone(pattern.zone).date() - pattern.first_day).days
+    shift = get_shift(pattern, days_since_start // pattern.days)
     # Compare Unix timestamps, not local times: across a DST change the handover time can be ambiguous or nonexistent.
     return shift if shift.starts_at.timestamp() <= timestamp.timestamp() else get_shift(pattern, shift.number - 1)
 

@@ -56,7 +56,7 @@ def set_rotation(request: Request, duty: str) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             rotations.set_rotation(request.organisation, by=request.person, duty=duty, **form.get_rotation_fields())
-            messages.success(request, "It holds from now on.")
+            messages.success(request, "On-call schedule saved.")
             return redirect("accounts:on_call")
     return _render_page(request, form=(duty, form))
 
@@ -70,7 +70,7 @@ def create_override(request: Request, duty: str) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             override = rotations.create_override(rotation, by=request.person, **form.cleaned_data)
-            messages.success(request, f"{override.person.name} is on call for that time.")
+            messages.success(request, f"Override added for {override.person.name}.")
             show_dst_notes(request, form)
             return redirect("accounts:on_call")
     return _render_page(request, override_form=(duty, form))
@@ -82,7 +82,7 @@ def end_override(request: Request, cover_id: UUID) -> HttpResponse:
     rotations.end_override(
         rest_api.get_or_404(Cover.objects.select_related("rotation", "person"), request, pk=cover_id), by=request.person
     )
-    messages.success(request, "The override has ended. The on-call schedule applies again.")
+    messages.success(request, "Override ended. The regular on-call schedule applies again.")
     return redirect("accounts:on_call")
 
 
@@ -91,15 +91,15 @@ def _render_page(
     form: tuple[str, RotationForm] | None = None,
     override_form: tuple[str, OverrideForm] | None = None,
 ) -> HttpResponse:
-    """Render all duties, substituting the submitted form if it was invalid."""
+    """Render all duties. `form` and `override_form` are (duty, invalid form) pairs that replace the unbound form."""
     rotations_by_duty = {rotation.duty: rotation for rotation in schedule.list_rotations(request.organisation.pk)}
     pickers = get_picker("people-and-invited", request.person), get_picker("people", request.person)
     sections = [_build_section(request, duty, rotations_by_duty.get(duty), *pickers) for duty in Duty.values]
     for section in sections:
-        section.form = form[1] if form and form[0] == section.duty else section.form
-        section.override_form = (
-            override_form[1] if override_form and override_form[0] == section.duty else section.override_form
-        )
+        if form and form[0] == section.duty:
+            section.form = form[1]
+        if override_form and override_form[0] == section.duty:
+            section.override_form = override_form[1]
     return render(
         request, "accounts/on_call.html", {"sections": sections}, status=422 if form or override_form else 200
     )
@@ -129,4 +129,4 @@ def _find_rotation(request: Request, duty: str) -> Rotation | None:
 
 def _require_valid_duty(duty: str) -> None:
     if duty not in Duty.values:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("On-call schedule not found.")

@@ -85,7 +85,8 @@ def add_business_days(day: date, days: int, is_business_day: Callable[[date], bo
     """Return the date that is `days` business days after `day`."""
     while days:
         day += timedelta(days=1)
-        days -= is_business_day(day)
+        if is_business_day(day):
+            days -= 1
     return day
 
 
@@ -107,11 +108,11 @@ def set_calendar(
     if region:
         _get_public_holidays(region)
     if len(closed) + len(worked) > MAX_CUSTOM_DAYS:
-        raise InvalidInputError(f"At most {MAX_CUSTOM_DAYS} days can be listed.", field="closed")
+        raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
     if any(len(name) > 120 or not name.isprintable() for _, name in closed):
-        raise InvalidInputError("The name of a day is one line of at most 120 characters.", field="closed")
+        raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
     if conflicting_days := {day for day, _ in closed} & set(worked):
-        raise InvalidInputError(f"{min(conflicting_days)} stands in both lists: free, and worked.", field="worked")
+        raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holidays_of = region
     organisation.save(update_fields=["holidays_of"])
@@ -120,7 +121,7 @@ def set_calendar(
         [Holiday(organisation=organisation, day=day, name=name) for day, name in dict(closed).items()]
         + [Holiday(organisation=organisation, day=day, worked=True) for day in dict.fromkeys(worked)]
     )
-    description = f"the public holidays of {region}" if region else "Monday to Friday"
+    description = f"public holiday calendar {region}" if region else "Monday to Friday"
     record_event(
         WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(dict(closed)), worked=len(set(worked))
     )
@@ -132,10 +133,10 @@ def _get_public_holidays(region: str) -> Any:
     match = REGION_RE.fullmatch(region)
     subdivisions_by_country = holidays.list_supported_countries(include_aliases=False)
     if match is None or match[1] not in subdivisions_by_country:
-        raise InvalidInputError("Write the country with its two letters: AU, GB, US.", field="region")
+        raise InvalidInputError("Enter a two-letter country code, such as AU, GB or US.", field="region")
     if match[2] and match[2] not in subdivisions_by_country[match[1]]:
         valid_regions = (
-            ", ".join(f"{match[1]}-{subdivision}" for subdivision in subdivisions_by_country[match[1]]) or "no parts"
+            ", ".join(f"{match[1]}-{subdivision}" for subdivision in subdivisions_by_country[match[1]]) or "none"
         )
-        raise InvalidInputError(f"Of {match[1]} these are known: {valid_regions}.", field="region")
+        raise InvalidInputError(f"Unknown region. Available regions for {match[1]}: {valid_regions}.", field="region")
     return holidays.country_holidays(match[1], subdiv=match[2])

@@ -30,19 +30,22 @@ class Closed(rest_api.Body):
 class NewCalendar(rest_api.Body):
     """The holiday region and its exceptions. Both lists replace the stored ones."""
 
-    region: str = Field("", description="AU, or AU-VIC; empty for Monday to Friday without holidays.")
+    region: str = Field(
+        "",
+        description="Country or region code, such as AU or AU-VIC. Empty means Monday to Friday, with no holidays.",
+    )
     closed: list[Closed] = Field(default_factory=list, max_length=300)
     worked: list[date] = Field(default_factory=list, max_length=300)
 
 
-@router.get("/business-days", response=dict, summary="Which days are free here in the next year")
+@router.get("/business-days", response=dict, summary="List days off in the next 12 months")
 def get_working_days(request: Request) -> dict[str, Any]:
     """Deadlines counted in business days skip these days."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     return _serialize_calendar(get_calendar(request.organisation))
 
 
-@router.put("/business-days", response=dict, summary="Say which days people work")
+@router.put("/business-days", response=dict, summary="Set the business calendar")
 def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
     """Requires the `admin` scope. Existing due dates do not change."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -57,7 +60,7 @@ def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
     "/business-days/list",
     response=dict,
     openapi_extra=import_api.OPENAPI_REQUEST_BODY,
-    summary="Bring a list of days off",
+    summary="Import holidays",
 )
 def bring_holidays(request: Request, query: Query[import_api.BringingDays]) -> dict[str, Any]:
     """Accepts `text/calendar`, or a table with the columns day, until, name and worked. Existing days are kept."""

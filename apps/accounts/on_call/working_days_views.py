@@ -28,22 +28,23 @@ class CalendarForm(forms.Form):
     """The holiday region and its exceptions."""
 
     region = forms.CharField(
-        label="Public holidays of",
+        label="Public holiday region",
         max_length=50,
         required=False,
-        help_text="A country with its two letters, or a part of it: AU, AU-VIC, GB-ENG, US-IL. Empty: none.",
+        help_text="A country or region code, such as AU, AU-VIC, GB-ENG or US-IL. Leave empty for no public holidays.",
     )
     closed = forms.CharField(
-        label="Also free",
+        label="Additional days off",
         required=False,
         widget=forms.Textarea({"rows": 4}),
-        help_text="One on each line, the day first: 2026-12-24 Office closed, or 2026-12-24 - 2027-01-02 Break",
+        help_text="One date or range per line, followed by a name: 2026-12-24 Office closed, or 2026-12-24 - "
+        "2027-01-02 Break",
     )
     worked = forms.CharField(
-        label="Worked all the same",
+        label="Additional working days",
         required=False,
         widget=forms.Textarea({"rows": 2}),
-        help_text="Days that are free elsewhere, one on each line: 2026-11-03",
+        help_text="Weekends or public holidays that count as working days, one per line: 2026-11-03",
     )
 
     def __init__(self, calendar: BusinessCalendar, data: Any = None) -> None:
@@ -74,7 +75,7 @@ def update_calendar(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             set_calendar(request.organisation, by=request.person, **form.cleaned_data)
-            messages.success(request, "What is due in business days counts these from now on.")
+            messages.success(request, "Working days saved. They apply to new due dates.")
             return redirect("accounts:holidays")
     return _render_page(request, form)
 

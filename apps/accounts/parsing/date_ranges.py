@@ -25,7 +25,7 @@ def parse_date_range(line: str, date_order: str = "") -> tuple[list[date], str]:
 def expand_date_range(first_day: date, last_day: date, source_text: str) -> list[date]:
     """Return every date of an inclusive range. Raises ParseError if it is reversed or too long."""
     if last_day < first_day:
-        raise ParseError(f"“{excerpt(source_text)}” ends before it begins.")
+        raise ParseError(f"Invalid date range “{excerpt(source_text)}”: the end date is before the start date.")
     if (last_day - first_day).days >= MAX_RANGE_DAYS:
-        raise ParseError(f"“{excerpt(source_text)}” is longer than a year. Write at most {MAX_RANGE_DAYS} days.")
+        raise ParseError(f"Invalid date range “{excerpt(source_text)}”: the maximum length is {MAX_RANGE_DAYS} days.")
     return [first_day + timedelta(days=offset) for offset in range((last_day - first_day).days + 1)]

@@ -57,9 +57,8 @@ def parse_date(text: str, date_order: str = "") -> date:
         parsed_date, remainder = parse_leading_date(text, date_order)
     except MissingDateError:
         raise _invalid_date_error(text) from None
-    if remainder and not re.fullmatch(
-        r"(?:t|,? )0{1,2}:00(?::00)?", remainder, re.IGNORECASE
-    ):  # spreadsheets append midnight
+    # Spreadsheets append midnight to dates, so allow that as a remainder.
+    if remainder and not re.fullmatch(r"(?:t|,? )0{1,2}:00(?::00)?", remainder, re.IGNORECASE):
         raise _invalid_date_error(text)
     return parsed_date
 
@@ -75,14 +74,18 @@ def parse_leading_date(text: str, date_order: str = "") -> tuple[date, str]:
         return date(year, month, day), line[end:]
     except ValueError:
         if re.fullmatch(r"[3-6]\d{4}(?:[.,]\d+)?", line):
-            hint = "is a spreadsheet's number for a day. Format its column as a date, and save or copy it again."
+            hint = (
+                "looks like a spreadsheet date serial number. Format the column as a date, then export or copy "
+                "it again."
+            )
             raise ParseError(f"“{line}” {hint}") from None
-        raise MissingDateError(f"“{excerpt(text)}” does not begin with a day like {EXAMPLE_DATE}.") from None
+        raise MissingDateError(f"“{excerpt(text)}” must start with a date, such as {EXAMPLE_DATE}.") from None
 
 
 def infer_date_order(texts: Iterable[str]) -> str:
     """Infer the day/month order from unambiguous dates such as 24/12/2026. Return "" if unknown or inconsistent."""
     matches = [NUMERIC_DATE_RE.match(normalise_whitespace(text)) for text in texts]
+    # Dotted dates are always day-first, so they reveal nothing about the other dates.
     number_pairs = [(int(match[1]), int(match[3])) for match in matches if match and match[2] != "."]
     orders = {DAY_FIRST for first_number, _ in number_pairs if first_number > 12} | {
         MONTH_FIRST for _, second_number in number_pairs if second_number > 12
@@ -102,21 +105,20 @@ def parse_timestamp(text: str, date_order: str = "") -> datetime:
     time_match = TIME_RE.match(remainder)
     if not remainder:
         return datetime.combine(day, time())
-    if time_match is None or not (time_match[2] or time_match[5]):
+    if time_match is None:
         raise _invalid_timestamp_error(text)
-    hour = int(time_match[1])
-    if time_match[5]:
+    hour_digits, minute_digits, second_digits, fraction_digits, am_pm = time_match.groups()
+    if not (minute_digits or am_pm):  # a bare number is not a time
+        raise _invalid_timestamp_error(text)
+    hour = int(hour_digits)
+    if am_pm:
         if not 1 <= hour <= 12:
             raise _invalid_timestamp_error(text)
-        hour = hour % 12 + (12 if time_match[5].lower().startswith("p") else 0)
+        hour = hour % 12 + (12 if am_pm.lower().startswith("p") else 0)
     try:
-        time_parts = (
-            hour,
-            int(time_match[2] or 0),
-            int(time_match[3] or 0),
-            int((time_match[4] or "")[:6].ljust(6, "0")),
-        )
-        naive_time = datetime.combine(day, time(*time_parts))
+        microsecond = int((fraction_digits or "")[:6].ljust(6, "0"))
+        time_of_day = time(hour, int(minute_digits or 0), int(second_digits or 0), microsecond)
+        naive_time = datetime.combine(day, time_of_day)
         zone = _parse_zone(remainder[time_match.end() :].strip(), naive_time)
         return naive_time.replace(tzinfo=zone)
     except ParseError:
@@ -131,15 +133,13 @@ def _match_date(line: str, date_order: str) -> tuple[int, int, int, int]:
         return int(match[1]), int(match[3] or match[4]), int(match[5]), match.end()
     if match := NUMERIC_DATE_RE.match(line):
         first_number, second_number, year = int(match[1]), int(match[3]), _parse_year(match[4])
-        is_ambiguous = match[2] != "." and first_number <= 12 and second_number <= 12 and first_number != second_number
+        is_dotted = match[2] == "."  # dotted dates are always day-first
+        is_ambiguous = not is_dotted and first_number <= 12 and second_number <= 12 and first_number != second_number
         if is_ambiguous and not date_order:
             raise _ambiguous_date_error(match[0], first_number, second_number, year)
-        month_first = (is_ambiguous and date_order == MONTH_FIRST) or (second_number > 12 and match[2] != ".")
-        return (
-            (year, first_number, second_number, match.end())
-            if month_first
-            else (year, second_number, first_number, match.end())
-        )
+        month_first = (is_ambiguous and date_order == MONTH_FIRST) or (second_number > 12 and not is_dotted)
+        month, day = (first_number, second_number) if month_first else (second_number, first_number)
+        return year, month, day, match.end()
     if match := DAY_MONTH_RE.match(line):
         return _parse_year(match[3]), _parse_month(match[2]), int(match[1]), match.end()
     if match := MONTH_DAY_RE.match(line):
@@ -177,8 +177,8 @@ def _parse_zone(text: str, naive_time: datetime) -> tzinfo | None:
         return timezone(next(iter(offsets)))
     if offsets:
         alternatives = " or ".join(_format_offset(candidate) for candidate in sorted(offsets))
-        raise ParseError(f"“{text}” means several zones. Write {alternatives} in its place.")
-    raise ParseError(f"“{excerpt(text)}” is not a time zone that is known here. Write its offset, like +11:00.")
+        raise ParseError(f"Time zone “{text}” is ambiguous. Use {alternatives} instead.")
+    raise ParseError(f"Unknown time zone “{excerpt(text)}”. Use a UTC offset, such as +11:00.")
 
 
 @cache
@@ -187,7 +187,7 @@ def _get_offsets_by_abbreviation(year: int) -> dict[str, frozenset[timedelta]]:
     offsets_by_abbreviation: dict[str, set[timedelta]] = {}
     for name in available_timezones():
         if "/" in name and not name.startswith(("Etc/", "posix", "right")):
-            for month in (1, 7):
+            for month in (1, 7):  # covers both standard and daylight saving time
                 sample_time = datetime(year, month, 15, tzinfo=ZoneInfo(name))
                 offsets_by_abbreviation.setdefault(sample_time.tzname() or "", set()).add(
                     sample_time.utcoffset() or timedelta(0)
@@ -203,13 +203,13 @@ def _format_offset(offset: timedelta) -> str:
 def _ambiguous_date_error(text: str, first_number: int, second_number: int, year: int) -> AmbiguousDateError:
     day_first, month_first = date(year, second_number, first_number), date(year, first_number, second_number)
     return AmbiguousDateError(
-        f"“{text}” is {day_first:%-d %B} or {month_first:%-d %B}. Write {day_first} or {month_first}."
+        f"“{text}” could mean {day_first:%-d %B} or {month_first:%-d %B}. Enter {day_first} or {month_first}."
     )
 
 
 def _invalid_date_error(text: str) -> ParseError:
-    return ParseError(f"“{excerpt(text)}” is not a day. Write it like {EXAMPLE_DATE}.")
+    return ParseError(f"“{excerpt(text)}” is not a valid date. Use the format {EXAMPLE_DATE}.")
 
 
 def _invalid_timestamp_error(text: str) -> ParseError:
-    return ParseError(f"“{excerpt(text)}” is not a time. Write it like {EXAMPLE_TIMESTAMP}.")
+    return ParseError(f"“{excerpt(text)}” is not a valid date and time. Use the format {EXAMPLE_TIMESTAMP}.")

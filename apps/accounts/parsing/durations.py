@@ -34,20 +34,20 @@ def parse_duration(unit: str, text: str) -> int:
     normalised = PHRASES.get(normalised, normalised)
     components = _parse_iso_8601(normalised) or _parse_components(normalised, unit)
     if not components:
-        raise ParseError(f"“{excerpt(text)}” is not a length of time. {format_hint(unit)}")
+        raise ParseError(f"“{excerpt(text)}” is not a valid duration. {format_hint(unit)}")
     duration = (
         sum((amount * SECONDS_PER_UNIT[component_unit] for amount, component_unit in components), Fraction(0))
         / SECONDS_PER_UNIT[unit]
     )
     if duration.denominator != 1:
-        raise ParseError(f"“{excerpt(text)}” does not come to whole {unit}. {format_hint(unit)}")
+        raise ParseError(f"“{excerpt(text)}” is not a whole number of {unit}. {format_hint(unit)}")
     return int(duration)
 
 
 def format_hint(unit: str) -> str:
     """Return the hint on how to write a duration in `unit`."""
     example = "90s or 2m" if unit == "seconds" else "15m or 1h30"
-    return f"Write the {unit} as a number, like 90, or with a unit, like {example}."
+    return f"Enter a number of {unit}, such as 90, or a duration such as {example}."
 
 
 def _parse_components(text: str, default_unit: str) -> list[tuple[Fraction, str]]:
@@ -60,13 +60,12 @@ def _parse_components(text: str, default_unit: str) -> list[tuple[Fraction, str]
             return []
         number, unit_alias, position = match[1], match[2], match.end()
         previous_unit = components[-1][1] if components else ""
-        unit = (
-            UNIT_BY_ALIAS.get(unit_alias, "")
-            if unit_alias
-            else NEXT_SMALLER_UNIT.get(previous_unit, "")
-            if components
-            else default_unit
-        )
+        if unit_alias:
+            unit = UNIT_BY_ALIAS.get(unit_alias, "")
+        elif components:
+            unit = NEXT_SMALLER_UNIT.get(previous_unit, "")
+        else:
+            unit = default_unit
         if not unit or (previous_unit and SECONDS_PER_UNIT[unit] >= SECONDS_PER_UNIT[previous_unit]):
             return []
         components.append((Fraction(number.replace(",", ".")), unit))

@@ -60,9 +60,11 @@ def parse_emails(text: str) -> list[str]:
 
 
 def _split_names(line: str, known_names: Collection[str]) -> list[str]:
+    """Split a line at semicolons. A comma is allowed only in a known name, a quoted name or before a company suffix."""
     if line in known_names:
         return [line]
-    if len(line) > 2 and line[0] + line[-1] in ('""', "“”", "„“") and not {'"', "“"} & set(line[1:-1]):
+    is_quoted = len(line) > 2 and line[0] + line[-1] in ('""', "“”", "„“")
+    if is_quoted and not {'"', "“"} & set(line[1:-1]):
         return [line[1:-1].strip()]
     parts = [part.strip() for part in line.split(";") if part.strip()]
     if len(parts) > 1:
@@ -71,7 +73,6 @@ def _split_names(line: str, known_names: Collection[str]) -> list[str]:
     if len(comma_parts) < 2 or all(LEGAL_FORM_RE.fullmatch(part.replace(".", "")) for part in comma_parts[1:]):
         return [line]
     raise ParseError(
-        f"“{excerpt(line)}” can be one name or {len(comma_parts)}. Write each on its own line, "
-        "and a name with a comma in "
-        "quotes."
+        f"“{excerpt(line)}” could be one name or {len(comma_parts)} names. Enter one name per line, and quote "
+        "any name that contains a comma."
     )

@@ -29,7 +29,7 @@ def parse_phone(text: str) -> str:
         or not (PHONE_NUMBER_RE.fullmatch(line) or VANITY_NUMBER_RE.fullmatch(line))
     ):
         raise ParseError(
-            f"“{excerpt(text)}” cannot be dialled. Write the number as it is dialled, like +61 3 5550 1234 ext. 12."
+            f"“{excerpt(text)}” is not a valid phone number. Use a format such as +61 3 5550 1234 ext. 12."
         )
     return line
 

@@ -23,58 +23,58 @@ router = Router(tags=["people"])
 
 
 class NewPerson(rest_api.Body):
-    """A person to invite. They receive an email link to set a password or to accept with their existing account."""
+    """A user to invite. They receive an email link to set a password or to accept with their existing account."""
 
     email: str = Field(min_length=3, max_length=254)
     name: str = Field("", max_length=200)
-    roles: list[str] = Field(default_factory=list, max_length=50, description="Slugs of GET /roles.")
+    roles: list[str] = Field(default_factory=list, max_length=50, description="Role slugs from GET /roles.")
 
 
 class Distinction(rest_api.Body):
-    """The other of two accounts that appear to belong to one person."""
+    """The suspected duplicate account to mark as a different person."""
 
-    other: str = Field(description="The id of a person")
+    other: str = Field(description="The ID of the other user.")
 
 
 class PersonAnswer(Schema):
-    """A person and the roles they hold."""
+    """A user and their roles."""
 
     id: str
     email: str
     name: str
     active: bool
-    membership: str = Field(description="invited, accepted, or closed: declined or withdrawn")
+    membership: str = Field(description="Invitation status: invited, accepted, or closed (declined or revoked).")
     roles: list[str]
     phone: str | None
-    erased: bool = Field(description="Name and address are made up: they were erased.")
+    erased: bool = Field(description="Whether the user was erased. If true, the name and email are placeholders.")
     html_url: str
 
 
 class ChangedPerson(PersonAnswer):
-    """The person's current state, and any part of the change that is waiting for a second approval."""
+    """The user's current state, and any part of the change that is waiting for a second approval."""
 
     waits_for: list[dict[str, str]]
 
 
 class People(Schema):
-    """A page of people."""
+    """A page of users."""
 
     items: list[PersonAnswer]
     next: str | None
 
 
-@router.get("/people", response=People, summary="List the people of the organisation")
+@router.get("/people", response=People, summary="List users")
 def list_people(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first, including deactivated people. Requires the `see_internal` permission."""
+    """Oldest first, including deactivated users. Requires the `see_internal` permission."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     people = Person.objects.filter(organisation=request.organisation).prefetch_related("roles")
     return rest_api.paginate(request, people, render=lambda person: person_as_json(person, request.actor))
 
 
-@router.post("/people", response={201: ChangedPerson}, summary="Add a person")
+@router.post("/people", response={201: ChangedPerson}, summary="Invite a user")
 @rest_api.idempotent
 def create_person(request: Request, body: NewPerson) -> Status:
-    """Requires the `admin` scope and permission to manage people.
+    """Requires the `admin` scope and permission to manage users.
 
     The roles take effect once the invitation is accepted.
     """
@@ -93,54 +93,54 @@ def create_person(request: Request, body: NewPerson) -> Status:
 class BringingPeople(import_api.Bringing):
     """Options that apply to the whole import."""
 
-    invite: bool = Field(False, description="Mail everybody their invitation.")
+    invite: bool = Field(False, description="Send an invitation email to each imported user.")
 
 
-@router.post(
-    "/people/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Bring a list of people"
-)
+@router.post("/people/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Import users")
 def bring_people(request: Request, query: Query[BringingPeople]) -> dict[str, Any]:
     """Columns: email, name, roles and phone, in any order. Invitation emails are sent only with `invite`."""
     return import_api.handle_import(request, PEOPLE_IMPORTER, query)
 
 
-@router.get("/people/{id}", response=PersonAnswer, summary="One person")
+@router.get("/people/{id}", response=PersonAnswer, summary="Get a user")
 def get_person(request: Request, id: str) -> dict[str, Any]:
-    """Includes the person's roles. Requires the `see_internal` permission."""
+    """Includes the user's roles. Requires the `see_internal` permission."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     return person_as_json(rest_api.get_or_404(Person, request, pk=id), request.actor)
 
 
-@router.post("/people/{id}/deactivation", response={201: ChangedPerson}, summary="End a person's access at once")
+@router.post("/people/{id}/deactivation", response={201: ChangedPerson}, summary="Deactivate a user")
 @rest_api.idempotent
 def create_deactivation(request: Request, id: str) -> Status:
-    """Revokes the person's sessions and tokens. Returns 409 for the last administrator."""
+    """Immediately revokes the user's sessions and tokens. Returns 409 for the last administrator."""
     return _apply_lifecycle_action(request, id, lifecycle.deactivate_person)
 
 
-@router.post("/people/{id}/reactivation", response={201: ChangedPerson}, summary="Let a person in again")
+@router.post("/people/{id}/reactivation", response={201: ChangedPerson}, summary="Reactivate a user")
 @rest_api.idempotent
 def create_reactivation(request: Request, id: str) -> Status:
-    """Restores the person's roles; their old tokens stay revoked. A person who never accepted is invited again."""
+    """Restores the user's roles; their old tokens stay revoked. A user who never accepted is invited again."""
     return _apply_lifecycle_action(request, id, lifecycle.reactivate_person)
 
 
-@router.post("/people/{id}/erasure", response={201: ChangedPerson}, summary="Erase a person for good")
+@router.post("/people/{id}/erasure", response={201: ChangedPerson}, summary="Permanently erase a user")
 @rest_api.idempotent
 def create_erasure(request: Request, id: str) -> Status:
-    """Irreversibly removes the person's name and email everywhere, including the audit log, which still verifies.
+    """Irreversibly removes the user's name and email everywhere, including the audit log, which remains verifiable.
 
-    Returns 409 for the last administrator, for yourself, and while a rollback needs the person.
+    Returns 409 if the user is the last administrator, is the caller, or is still needed by a rollback.
     """
     return _apply_lifecycle_action(request, id, erasure.erase)
 
 
-@router.post("/people/{id}/distinctions", response={201: ChangedPerson}, summary="Say that two accounts are two people")
+@router.post(
+    "/people/{id}/distinctions", response={201: ChangedPerson}, summary="Mark two accounts as different people"
+)
 @rest_api.idempotent
 def create_distinction(request: Request, id: str, body: Distinction) -> Status:
     """Accounts with the same mailbox or name cannot approve for each other until they are marked as distinct.
 
-    A second person must approve this; see `waits_for`.
+    Another user must approve this change; see `waits_for`.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person, request, pk=id)
@@ -149,10 +149,10 @@ def create_distinction(request: Request, id: str, body: Distinction) -> Status:
     return Status(201, _serialize_with_pending_changes(request, person))
 
 
-@router.post("/people/{id}/invitation", response={201: PersonAnswer}, summary="Mail the invitation again")
+@router.post("/people/{id}/invitation", response={201: PersonAnswer}, summary="Resend an invitation")
 @rest_api.idempotent
 def create_invitation(request: Request, id: str) -> Status:
-    """No email is sent to a person who has accepted and has a password."""
+    """No email is sent to a user who has already accepted and has a password."""
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person.objects.select_related("user", "organisation"), request, pk=id)
     may(rest_api.require_person(request), ADMINISTER, person).raise_if_denied()

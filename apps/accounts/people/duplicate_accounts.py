@@ -1,7 +1,7 @@
 """Detects accounts that may belong to the same person, and lets an administrator mark them as distinct.
 
 The Postgres function `perhaps_one_person` compares the mailbox (ignoring its suffix and dots), the name and the name
-from the SSO provider. Vote counting uses the same function, so it always matches what is displayed.
+from the SSO provider. Approval counting uses the same function, so it always matches what is displayed.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 MATCH_LABELS = {"mailbox": "the same mailbox", "name": "the same name"}
-COMMAND_HINT_MESSAGE = f"The operator of the portal can say it there: {settings.CALLED('portal person apart')}."
+COMMAND_HINT_MESSAGE = f"A server operator can do this by running {settings.CALLED('portal person apart')}."
 DuplicatePairs = Mapping[tuple[UUID, UUID], str]  # (person ID, other ID) in both orders: what matches
 
 
@@ -62,34 +62,35 @@ def list_active_pairs(organisation_id: Any) -> list[tuple[Person, Person, str]]:
 
 @transaction.atomic
 def mark_distinct(person: Person, other_person: Person, *, by: Person | System) -> PendingChange | None:
-    """Mark two accounts as different people, so that both votes count. Return the pending change, if any.
+    """Mark two accounts as different people, so that both approvals count. Return the pending change, if any.
 
     A second person, who is neither of the two, must approve. Raises ForbiddenError, ApplicationError or
     InvalidInputError.
     """
     may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != other_person.organisation_id:
-        raise InvalidInputError("person: there is no such thing here.", code="unknown_reference", field="person")
+        raise InvalidInputError("person: not found.", code="unknown_reference", field="person")
     if (person.pk, other_person.pk) not in find_duplicates(person.organisation_id):
         raise ApplicationError(
-            f"{person.email} and {other_person.email} count as two people already. Nothing was changed."
+            f"{person.email} and {other_person.email} are already treated as different people. Nothing was changed."
         )
-    title = f"Count {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as two people"
+    title = f"Mark {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as different people"
     arguments = {"one": str(person.pk), "other": str(other_person.pk)}
     involvement = "used one of the two accounts"
     change = SensitiveChange(
-        "person.apart",
-        person,
-        title,
-        arguments,
-        frozenset({APPROVE}),
+        action="person.apart",
+        subject=person,
+        title=title,
+        arguments=arguments,
+        affected_permissions=frozenset({APPROVE}),
         involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
     )
     if pending_change := request_second_approval(change, by=by):
         return pending_change
     if isinstance(by, Person):
         raise ApplicationError(
-            f"Somebody else has to confirm that, and nobody else here may. Nothing was changed. {COMMAND_HINT_MESSAGE}"
+            "This change requires approval from another user, but no one is eligible. Nothing was changed. "
+            f"{COMMAND_HINT_MESSAGE}"
         )
     _save_distinction(person, other_person, by)
     return None

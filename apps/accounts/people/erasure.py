@@ -41,9 +41,9 @@ def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
 def get_denial_reason(person: Person, *, by: Person | System) -> str:
     """Return why the person cannot be erased now and what to do about it, or "" if they can be."""
     if person.erased_at:
-        return f"{person.name} is erased already. Nothing was changed."
+        return f"{person.name} has already been erased. Nothing was changed."
     if person.pk == by.pk:
-        return "Nobody erases themselves. Nothing was changed. Ask another administrator."
+        return "You cannot erase your own account. Nothing was changed. Ask another administrator."
     return next(filter(None, (blocker(person) for blocker in _blockers)), "")
 
 

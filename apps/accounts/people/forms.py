@@ -13,7 +13,9 @@ from apps.accounts.time_zones import SELECTABLE_ZONES
 class PersonForm(forms.Form):
     """Invites a person."""
 
-    email = forms.EmailField(label="Email", help_text="They are invited by mail, and belong here once they accept.")
+    email = forms.EmailField(
+        label="Email", help_text="They will receive an invitation email and join the organisation when they accept."
+    )
     name = forms.CharField(label="Name", max_length=200)
     roles = forms.MultipleChoiceField(label="Roles", required=False, widget=forms.CheckboxSelectMultiple)
 
@@ -31,5 +33,5 @@ class DetailsForm(forms.Form):
     time_zone = forms.ChoiceField(
         label="Time zone",
         required=False,
-        choices=[("", "As the organisation"), ("UTC", "UTC"), *((z, z) for z in SELECTABLE_ZONES)],
+        choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in SELECTABLE_ZONES)],
     )

@@ -26,18 +26,20 @@ def list_invitations(request: Request) -> HttpResponse:
 def accept_invitation(request: Request, person_id: UUID) -> HttpResponse:
     """Join the organisation. A user who is working in another organisation is not switched automatically."""
     person = membership.accept(person_id, by=get_user(request))
-    messages.info(request, f"You belong to {person.organisation.name} now. {_format_switch_hint(request, person)}")
+    messages.info(request, f"You joined {person.organisation.name}. {_format_switch_hint(request, person)}")
     return redirect("/")
 
 
 @require_POST
 def decline_invitation(request: Request, person_id: UUID) -> HttpResponse:
     person = membership.decline(person_id, by=get_user(request))
-    messages.info(request, f"You are not in {person.organisation.name}. Its administrators can ask you again.")
+    messages.info(
+        request, f"You declined the invitation to {person.organisation.name}. An administrator can invite you again."
+    )
     return redirect("/")
 
 
 def _format_switch_hint(request: Request, person: Person) -> str:
     if request.person is None:
         return ""
-    return f"You are still in {request.organisation.name}; the menu at your name takes you over."
+    return f"You are still viewing {request.organisation.name}. Switch organisations from the user menu."

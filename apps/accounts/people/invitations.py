@@ -42,9 +42,11 @@ def send_invitation(person: Person) -> bool:
     context = {"person": person, "organisation": person.organisation, "link": link, "has_account": has_account}
     body = render_to_string("account/email/invitation.txt", context)
     try:
-        send_mail(f"{person.organisation.name} invites you to Rollback Portal", body, None, [person.email])
+        send_mail(
+            f"You have been invited to join {person.organisation.name} on Rollback Portal", body, None, [person.email]
+        )
     except (SMTPException, OSError):
-        log.exception("The invitation of person %s could not be mailed.", person.pk)
+        log.exception("Failed to send the invitation email to user %s.", person.pk)
         return False
     return True
 
@@ -54,11 +56,11 @@ def send_and_report(request: HttpRequest, person: Person) -> None:
     if person.has_password and not person.is_invited:
         messages.info(request, f"{person.name} already has a password and can sign in.")
     elif send_invitation(person):
-        subject = "An invitation" if person.is_invited else "A link to choose a password"
-        messages.info(request, f"{subject} went to {person.email}. {describe_file_backend()}")
+        subject = "Invitation" if person.is_invited else "Password setup link"
+        messages.info(request, f"{subject} sent to {person.email}. {describe_file_backend()}")
     else:
         messages.error(
-            request, f"The mail to {person.email} could not be sent. The person is here; send the link again."
+            request, f"Could not send the email to {person.email}. The user has been added. Try resending the link."
         )
 
 
@@ -79,11 +81,8 @@ def send_due() -> int:
     """
     with transaction.atomic():
         due_people = Person.objects.filter(invitation_due_at__lte=timezone.now()).order_by("invitation_due_at")
-        people = list(
-            due_people.select_for_update(of=("self",), skip_locked=True).select_related("user", "organisation")[
-                :BATCH_SIZE
-            ]
-        )
+        claimable_people = due_people.select_for_update(of=("self",), skip_locked=True)
+        people = list(claimable_people.select_related("user", "organisation")[:BATCH_SIZE])
         claimed_people = Person.objects.filter(pk__in=[person.pk for person in people])
         claimed_people.update(invitation_due_at=timezone.now() + RETRY_DELAY)
     sent_ids = [person.pk for person in people if not person.is_invited or send_invitation(person)]
@@ -99,5 +98,5 @@ def is_email_configured() -> bool:
 def describe_file_backend() -> str:
     """Return a sentence naming the directory that emails are written to if no mail server is set up, else ""."""
     if settings.EMAIL_BACKEND.endswith("filebased.EmailBackend"):
-        return f"Mail is not set up here, so it was written to {settings.EMAIL_FILE_PATH}."
+        return f"Email is not configured, so the message was saved to {settings.EMAIL_FILE_PATH}."
     return ""

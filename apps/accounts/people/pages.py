@@ -33,7 +33,7 @@ def register_profile_section(template: str, build_context: SectionContextBuilder
 def build_people_context(request: Request) -> dict[str, Any]:
     """Return the context of the people page: roles with holders and gaps, people without a role, and former members.
 
-    `found` holds the search results, regardless of role.
+    During a search, the role sections are omitted and `search_results` holds the matches.
     """
     viewer = request.person
     all_people = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
@@ -77,8 +77,8 @@ def _search_people(request: Request, queryset: QuerySet[Person], page_param: str
         request,
         queryset,
         search_fields=("name", "email", "roles__name"),
-        singular="person",
-        plural="people",
+        singular="user",
+        plural="users",
         page_param=page_param,
     )
 

@@ -74,12 +74,12 @@ def add_people(context: ImportContext, entries: Sequence[Mapping[str, Any]]) -> 
         if entry["phone"]:
             lifecycle.change_contact(person, phone=entry["phone"], by=context.by)
         people.append(person)
-    invitation_note = "Nobody was mailed: invite them on their pages when it is time."
+    invitation_note = "No invitations were sent. You can send them from each user's page."
     if context.options.get("invite"):
         invitations.enqueue(people)
-        invitation_note = "Their invitations are on the way."
+        invitation_note = "Invitation emails have been queued."
     approval_note = (
-        "Some of their roles count only once one more person has approved." if list_pending_changes(*people) else ""
+        "Some role assignments are pending approval from another user." if list_pending_changes(*people) else ""
     )
     return f"{invitation_note} {approval_note}".strip()
 
@@ -96,12 +96,12 @@ def _extract_email(cells: Cells) -> str:
     """Return the row's email, also if it is in the name column or in angle brackets."""
     candidates = [cell for column in ("email", "name") if "@" in (cell := cells.get(column, ""))]
     if len(candidates) > 1 and candidates[0] != candidates[1]:
-        raise ParseError("Two mail addresses stand in this row. Write one person on each line.")
+        raise ParseError("This row has two email addresses. Enter one user per line.")
     email = parseaddr(candidates[0])[1].lower() if candidates else ""
     try:
         validate_email(email)
     except ValidationError:
-        raise ParseError(f"“{excerpt(cells.get('email', ''))}” is not a mail address.") from None
+        raise ParseError(f"“{excerpt(cells.get('email', ''))}” is not a valid email address.") from None
     return email
 
 
@@ -114,23 +114,21 @@ def _extract_name(cells: Cells) -> str:
         last_name if first_name.casefold() in last_name.casefold() else f"{first_name} {last_name}"
     )
     if len(name) > 200 or not name.isprintable():
-        raise ParseError("The name is longer than 200 characters, or holds some that cannot be shown.")
+        raise ParseError("The name must be at most 200 characters and contain only printable characters.")
     return name
 
 
 def _parse_roles(text: str, roles_by_name: Mapping[str, Role]) -> list[Role]:
+    """Return the distinct roles in a cell. The whole cell is tried first, since a role name may contain a comma."""
     if _normalise_role_name(text) in roles_by_name:
         return [roles_by_name[_normalise_role_name(text)]]
     names = [name for name in re.split(r"[;,|\n]", text) if name.strip()]
     for name in names:
         if _normalise_role_name(name) not in roles_by_name:
             valid_names = ", ".join(sorted({role.name for role in roles_by_name.values()}))
-            raise ParseError(f"There is no role “{excerpt(name)}” here. There are: {valid_names}.")
-    return list(
-        {
-            roles_by_name[_normalise_role_name(name)].pk: roles_by_name[_normalise_role_name(name)] for name in names
-        }.values()
-    )
+            raise ParseError(f"Role “{excerpt(name)}” not found. Available roles: {valid_names}.")
+    roles = [roles_by_name[_normalise_role_name(name)] for name in names]
+    return list(dict.fromkeys(roles))
 
 
 def _normalise_role_name(name: str) -> str:
@@ -139,26 +137,26 @@ def _normalise_role_name(name: str) -> str:
 
 def _get_skip_reason(person: Person) -> str:
     if person.is_invited:
-        return "Is invited already."
-    return "Is here already." if person.active else "Was here before. Let them in again on their page."
+        return "Already invited."
+    return "Already a member." if person.active else "Inactive user. Reactivate them from their user page."
 
 
 def _build_option_fields(person: Person) -> dict[str, forms.Field]:
     return {
         "invite": forms.BooleanField(
-            label="Mail them their invitations",
+            label="Send invitation emails",
             required=False,
-            help_text="Else nobody is mailed until you invite them.",
+            help_text="If unchecked, you can send invitations later.",
         )
     }
 
 
 PEOPLE_IMPORTER = Importer(
     slug="people",
-    singular="person",
-    plural="people",
-    intro="A file of your directory, or cells that you copy. Roles are given by their names here.",
-    list_title="People",
+    singular="user",
+    plural="users",
+    intro="Upload an export from your user directory or paste spreadsheet cells. Specify roles by name.",
+    list_title="Users",
     list_url_name="accounts:people",
     columns=COLUMNS,
     may=lambda by: may(by, ADMINISTER),

@@ -14,7 +14,7 @@ from apps.accounts.pickers.picker import QuerySetPicker
 class PeoplePicker(QuerySetPicker):
     """Lets `person` choose from a queryset of people."""
 
-    noun = "person"
+    noun = "user"
     name_fields = (("name",), ("email",))
 
     def __init__(self, rows: QuerySet[Person], person: Person) -> None:
@@ -24,9 +24,9 @@ class PeoplePicker(QuerySetPicker):
     def order_by_likelihood(self) -> QuerySet[Person]:
         """Order the people on call first."""
         cache = self.person.__dict__  # per-request cache; a page can have several pickers
-        if "_called" not in cache:
-            cache["_called"] = [current.person.pk for current in list_on_call(self.person.organisation_id)]
-        on_call_ids = cache["_called"]
+        if "_on_call_ids" not in cache:
+            cache["_on_call_ids"] = [current.person.pk for current in list_on_call(self.person.organisation_id)]
+        on_call_ids = cache["_on_call_ids"]
         return self.rows.order_by(Case(When(pk__in=on_call_ids, then=Value(0)), default=Value(1)), "name", "email")
 
     def get_note(self, row: Person) -> str:

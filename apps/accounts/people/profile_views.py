@@ -40,7 +40,7 @@ def update_details(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             lifecycle.change_details(request.person, by=request.person, **form.cleaned_data)
-            messages.info(request, "Your details are kept.")
+            messages.info(request, "Profile saved.")
             return redirect("accounts:profile")
     return _render_profile(request, status=400, details_form=form)
 
@@ -70,14 +70,14 @@ def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
     """Revoke one of the user's own tokens."""
     token = rest_api.get_or_404(Token.objects.filter(person=request.person), request, pk=token_id)
     tokens.revoke_token(token, by=request.person)
-    messages.info(request, f"The token {token.name} no longer works.")
+    messages.info(request, f"Token {token.name} revoked.")
     return redirect("accounts:profile")
 
 
 @require_POST
 def revoke_other_sessions(request: Request) -> HttpResponse:
     revoked_count = sessions.revoke_others(request)
-    messages.info(request, f"Signed out in {revoked_count} other place{'' if revoked_count == 1 else 's'}.")
+    messages.info(request, f"Signed out of {revoked_count} other session{'' if revoked_count == 1 else 's'}.")
     return redirect("accounts:profile")
 
 

@@ -122,9 +122,11 @@ def erase_person(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person, request, pk=person_id)
     require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
     if request.POST.get("confirm", "").strip().lower() != person.email.lower():
-        raise InvalidInputError(f"Type {person.email} to erase them. Nothing was changed.", field="confirm")
+        raise InvalidInputError(
+            f"Type {person.email} to confirm erasing this user. Nothing was changed.", field="confirm"
+        )
     erased_person = erasure.erase(person, by=request.person)
-    messages.info(request, f"They are erased. {erased_person.name} stands where their name was.")
+    messages.info(request, f"User erased. They now appear as {erased_person.name}.")
     return redirect("accounts:person", person.pk)
 
 

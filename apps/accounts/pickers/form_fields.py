@@ -92,7 +92,7 @@ class MultiplePickerField(forms.Field):
         selected: dict[str, Any] = {}
         names = [name for query in value or [] for name in parse_identifiers(query)]
         if len(names) > MAX_SELECTIONS:
-            raise ValidationError(f"Choose at most {MAX_SELECTIONS}, and the others afterwards.")
+            raise ValidationError(f"Select at most {MAX_SELECTIONS} at a time.")
         for name in names:
             match = self.picker.resolve(name)
             if isinstance(match, Choice):
@@ -113,8 +113,8 @@ def bind_pickers(form: forms.Form, **pickers: Picker) -> None:
 def format_lookup_error(picker: Picker, query: str, matches: list[Choice]) -> str:
     """Return the error message for a name that matches no choice exactly, or several."""
     if not matches:
-        return f"There is no {picker.noun} “{excerpt(query)}” that you can choose."
+        return f"No available {picker.noun} matches “{excerpt(query)}”."
     if len(matches) == 1:
-        return f"There is no {picker.noun} “{excerpt(query)}”. Do you mean {matches[0].text}?"
-    hint = " Write more of the name if it is not among these." if len(matches) > MAX_SUGGESTIONS else ""
-    return f"“{excerpt(query)}” can mean more than one {picker.noun}. Choose which.{hint}"
+        return f"No {picker.noun} named “{excerpt(query)}” was found. Did you mean {matches[0].text}?"
+    hint = " If it is not listed, type more of the name." if len(matches) > MAX_SUGGESTIONS else ""
+    return f"“{excerpt(query)}” matches more than one {picker.noun}. Select one.{hint}"

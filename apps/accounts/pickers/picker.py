@@ -116,7 +116,7 @@ class QuerySetPicker(Picker):
             [part for name_parts in self.name_fields for part in name_parts if isinstance(part, str)]
         )
         search_aliases = {
-            f"said_{index}": NormalisedName(F(column))
+            f"search_{index}": NormalisedName(F(column))
             for index, column in enumerate([*columns, *self.extra_search_fields])
         }
         rows = self.order_by_likelihood().alias(**search_aliases)
@@ -126,10 +126,10 @@ class QuerySetPicker(Picker):
                 word_filter |= Q(**{f"{alias}__contains": term})
             rows = rows.filter(word_filter)
         first_word, normalised_query = terms[0] if terms else "", "".join(terms)
-        rank_lookups = (
-            {"said_0__startswith": normalised_query},
-            {"said_0__startswith": first_word},
-            {"said_0__contains": first_word},
+        rank_lookups = (  # best match first; `search_0` is the first name column
+            {"search_0__startswith": normalised_query},
+            {"search_0__startswith": first_word},
+            {"search_0__contains": first_word},
         )
         relevance = Case(
             *(When(**lookup, then=rank) for rank, lookup in enumerate(rank_lookups)), default=len(rank_lookups)
@@ -205,9 +205,8 @@ class StaticPicker(Picker):
     def search(self, query: str) -> list[Choice]:
         """Return the choices whose text contains every query word."""
         terms = split_words(query)
-        return [choice for choice in self.choices if all(term in normalise_name(choice.text) for term in terms)][
-            : MAX_SUGGESTIONS + 1
-        ]
+        matches = [choice for choice in self.choices if all(term in normalise_name(choice.text) for term in terms)]
+        return matches[: MAX_SUGGESTIONS + 1]
 
     def find_by_name(self, query: str) -> list[Choice]:
         """Return the choices whose text or alias matches."""

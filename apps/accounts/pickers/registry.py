@@ -24,7 +24,8 @@ def register_picker(name: str, factory: PickerFactory, *, permission_check: Perm
 
 def get_picker(name: str, person: Person, context_key: Any = "") -> Picker:
     """Return the named picker for a form. Each picker defines how `context_key` narrows its choices."""
-    return with_search_url(name, str(context_key), _registry[name][0](person, str(context_key)))
+    factory, _ = _registry[name]
+    return with_search_url(name, str(context_key), factory(person, str(context_key)))
 
 
 def with_search_url(name: str, context_key: str, picker: Picker) -> Picker:
@@ -36,6 +37,7 @@ def with_search_url(name: str, context_key: str, picker: Picker) -> Picker:
 def get_authorised_picker(name: str, person: Person, context_key: str) -> Picker:
     """Return a picker for a search request from the browser. Raises NotFoundError or ForbiddenError."""
     if name not in _registry:
-        raise NotFoundError("There is no such thing here.")
-    _registry[name][1](person).raise_if_denied()
+        raise NotFoundError("Not found.")
+    _, permission_check = _registry[name]
+    permission_check(person).raise_if_denied()
     return get_picker(name, person, context_key)

@@ -22,7 +22,7 @@ An app's `api.py`:
         service = rest_api.resolve_reference(Service, request, "service", slug=body.service)   # 422 if unknown
         incident = lifecycle.declare(service, by=rest_api.require_person(request), title=body.title)
         return Status(201, as_json(incident))
-    @router.get("/incidents/{id}", summary="One incident")
+    @router.get("/incidents/{id}", summary="Get an incident")
     def get_incident(request, id: str):
         return as_json(rest_api.get_or_404(Incident, request, pk=id))
 

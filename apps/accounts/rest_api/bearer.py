@@ -37,7 +37,7 @@ class BearerAuth(HttpBearer):
         """Authenticate and set `request.token`, `person`, `organisation` and `actor`. Raises 401, 403 or 429 errors."""
         scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
-            raise UnauthenticatedError("Send a token: Authorization: Bearer rb_…")
+            raise UnauthenticatedError("Missing API token. Send it in the header Authorization: Bearer rb_…")
         api_token = self.authenticate(request, secret.strip())
         _reject_undeclared_parameters(request)
         return api_token
@@ -46,14 +46,12 @@ class BearerAuth(HttpBearer):
         """Look up the token, apply its rate limit and the MFA policy, and reject writes with a read-only token."""
         api_token = tokens.authenticate(token, request)
         if api_token is None:
-            raise UnauthenticatedError("This token is not valid. It may have expired or been revoked.")
+            raise UnauthenticatedError("Invalid API token. It may have expired or been revoked.")
         tokens.count_call(api_token)
         untyped_request: Any = request
-        untyped_request.token, untyped_request.person, untyped_request.organisation = (
-            api_token,
-            api_token.person,
-            api_token.organisation,
-        )
+        untyped_request.token = api_token
+        untyped_request.person = api_token.person
+        untyped_request.organisation = api_token.organisation
         untyped_request.actor = api_token.person or _build_service_account(api_token)
         row_security.set_tenant(api_token.organisation_id)
         if api_token.person is not None:
@@ -74,7 +72,7 @@ def require_person(request: HttpRequest) -> Person:
     """Return the token's person. Raises ForbiddenError for a service token."""
     person = cast(Request, request).token.person
     if person is None:
-        raise ForbiddenError("A service token acts for nobody, so it cannot do this. Use a personal token.")
+        raise ForbiddenError("Service tokens cannot perform this action. Use a personal token.")
     return person
 
 
@@ -88,9 +86,9 @@ def _reject_undeclared_parameters(request: HttpRequest) -> None:
     declared_names = cast(Request, request).declared_parameters
     for name, value in request.GET.items():
         if name not in declared_names:
-            raise InvalidInputError(f"{name!a}: there is no such parameter here.", field=ascii(name)[1:-1])
+            raise InvalidInputError(f"{name!a}: unknown query parameter.", field=ascii(name)[1:-1])
         if "\x00" in value:
-            raise InvalidInputError(f"{name}: this text cannot be used.", field=name)
+            raise InvalidInputError(f"{name}: must not contain null characters.", field=name)
 
 
 def _build_service_account(token: Token) -> ServiceAccount:
@@ -103,7 +101,7 @@ def _build_service_account(token: Token) -> ServiceAccount:
 def _build_missing_scope_error(token: Token, required_scopes: str) -> ForbiddenError:
     token_scopes = ", ".join(token.scopes) or "none"
     return ForbiddenError(
-        f"This token lacks the scope {required_scopes}. It has: {token_scopes}.",
+        f"This request requires the {required_scopes} scope. Token scopes: {token_scopes}.",
         code="scope_missing",
         needed=required_scopes,
     )

@@ -27,15 +27,17 @@ class Body(BaseModel):
 class Listing(Body):
     """Query parameters of every list. Subclass it to add filters; undeclared parameters are rejected with 422."""
 
-    after: str | None = Field(None, description="The cursor `next` of the page before.")
-    limit: int = Field(50, ge=1, le=200, description="How many items, 1 to 200.")
+    after: str | None = Field(None, description="Pagination cursor: the `next` value from the previous page.")
+    limit: int = Field(50, ge=1, le=200, description="Number of items per page, from 1 to 200.")
 
 
 def _validate_timestamp(value: datetime) -> datetime:
     if value.tzinfo is None:
-        raise PydanticCustomError("zone_missing", "Give the time with its zone, for example 2026-08-18T14:02:00Z.")
+        raise PydanticCustomError(
+            "zone_missing", "Timestamp must include a time zone, for example 2026-08-18T14:02:00Z."
+        )
     if not 2000 <= value.year < 2100:  # extreme dates overflow in some time zones
-        raise PydanticCustomError("far_away", "Give a time between the years 2000 and 2100.")
+        raise PydanticCustomError("far_away", "Timestamp must be in the years 2000 to 2099.")
     return value
 
 
@@ -93,14 +95,12 @@ class OneOf:
         return {**handler(schema), "examples" if self._allow_unknown else "enum": list(self.choices)}
 
     def _validate(self, text: str) -> str:
-        choice = (
-            next((candidate for candidate in self.choices if candidate.lower() == text.lower()), text)
-            if self._any_case
-            else text
-        )
+        choice = text
+        if self._any_case:
+            choice = next((candidate for candidate in self.choices if candidate.lower() == text.lower()), text)
         if choice not in self.choices and not self._allow_unknown:
             valid_choices = f"{', '.join(self.choices[:-1])} or {self.choices[-1]}"
-            raise PydanticCustomError("unknown_word", "Give {known}.", {"known": valid_choices})
+            raise PydanticCustomError("unknown_word", "Must be {known}.", {"known": valid_choices})
         return choice
 
 
@@ -112,11 +112,11 @@ def parse_json(raw: bytes) -> Any:
         )
     except (ValueError, RecursionError) as error:
         raise InvalidInputError(
-            f"The body is not JSON that we can read: {_describe_parse_error(error)}.", code="malformed"
+            f"Invalid JSON in the request body: {_describe_parse_error(error)}.", code="malformed"
         ) from error
     for count, (path, depth, node) in enumerate(_walk_json(payload)):
         if depth > MAX_DEPTH or count > MAX_NODES:
-            raise InvalidInputError("The body is nested too deeply or has too many parts.", code="malformed")
+            raise InvalidInputError("The request body is nested too deeply or has too many elements.", code="malformed")
         _reject_unstorable(path, node)
     return payload
 
@@ -129,12 +129,12 @@ def exceeds_json_limits(payload: Any, max_nodes: int | None = None) -> bool:
 
 def _describe_parse_error(error: Exception) -> str:
     if isinstance(error, RecursionError):
-        return "it is nested too deeply"
-    return "it is not UTF-8" if isinstance(error, UnicodeDecodeError) else str(error).rstrip(".")
+        return "nesting is too deep"
+    return "expected UTF-8 encoding" if isinstance(error, UnicodeDecodeError) else str(error).rstrip(".")
 
 
 def _reject_constant(constant: str) -> Any:
-    raise ValueError(f"{constant} is not a JSON number")
+    raise ValueError(f"{constant} is not a valid JSON number")
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -142,11 +142,12 @@ def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(fields) < len(pairs):
         names = [name for name, _ in pairs]
         duplicate = next(name for name in names if names.count(name) > 1)
-        raise ValueError(f"the field {duplicate!r} is given twice")
+        raise ValueError(f"duplicate field {duplicate!r}")
     return fields
 
 
 def _walk_json(payload: Any) -> Iterator[tuple[str, int, Any]]:
+    """Yield (dotted path, depth, node) for every value and every object key."""
     stack: list[tuple[str, int, Any]] = [("", 0, payload)]
     while stack:
         path, depth, node = stack.pop()
@@ -163,7 +164,7 @@ def _reject_unstorable(path: str, node: Any) -> None:
         raise InvalidInputError(f"{path}: the number is too large.", field=path)
     if isinstance(node, str) and not _is_storable(node):
         safe_path = path.replace("\x00", "␀").encode("utf-8", "replace").decode()
-        raise InvalidInputError(f"{safe_path}: the text has characters that cannot be stored.", field=safe_path)
+        raise InvalidInputError(f"{safe_path}: contains null characters or invalid Unicode.", field=safe_path)
 
 
 def _is_storable(text: str) -> bool:

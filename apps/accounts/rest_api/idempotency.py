@@ -47,6 +47,11 @@ def idempotent_after_reading(view: Callable[..., Callable[[], Any]]) -> Callable
 
 
 def _wrap_view(view: Callable[..., Any], prepare_action: Callable[..., Callable[[], Any]]) -> Callable[..., Any]:
+    """Add idempotency to `view`.
+
+    `prepare_action` runs outside the transaction and returns the function to run in it.
+    """
+
     @functools.wraps(view)
     def wrapper(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
         key = _get_key(request)
@@ -75,7 +80,8 @@ def _run_and_store(claim: IdempotentAnswer, action: Callable[[], Any]) -> HttpRe
         body = getattr(response, "kept", response.content.decode())  # one-time secrets are not stored
         if not pending_claim.update(status=response.status_code, body=body):
             raise ApplicationError(
-                "Another call with this key has overtaken this one. Nothing was done here.", code="in_flight"
+                "A newer request with the same idempotency key superseded this one. This request made no changes.",
+                code="in_flight",
             )
     return response
 
@@ -85,17 +91,19 @@ def _claim_key(token: Token, key: str, digest: str) -> IdempotentAnswer:
     new_claim = IdempotentAnswer(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
     IdempotentAnswer.objects.bulk_create([new_claim], ignore_conflicts=True)
     stored_claim = IdempotentAnswer.objects.filter(token=token, key=key).first()
-    if stored_claim is None:
+    if stored_claim is None:  # the conflicting claim was released in the meantime
         return _claim_key(token, key, digest)
     if stored_claim.request_digest != digest:
         raise InvalidInputError(
-            f"This {HEADER_NAME} was used for another request. Take a new one.",
+            f"This {HEADER_NAME} was already used for a different request. Use a new key.",
             code="idempotency_key_reused",
             field=HEADER_NAME,
         )
     if stored_claim.pk != new_claim.pk and stored_claim.status is None:
         if stored_claim.created_at > timezone.now() - ABANDONED_AFTER:
-            raise ApplicationError("The first call with this key is still under way. Ask again.", code="in_flight")
+            raise ApplicationError(
+                "A request with this idempotency key is still in progress. Retry shortly.", code="in_flight"
+            )
         stored_claim.delete()
         return _claim_key(token, key, digest)
     return stored_claim
@@ -106,7 +114,9 @@ def _get_key(request: HttpRequest) -> str | None:
     if key is None:
         return None
     if not 1 <= len(key) <= MAX_KEY_LENGTH or not (key.isascii() and key.isprintable()):
-        raise InvalidInputError(f"{HEADER_NAME}: give 1 to {MAX_KEY_LENGTH} printable characters.", field=HEADER_NAME)
+        raise InvalidInputError(
+            f"{HEADER_NAME}: must be 1 to {MAX_KEY_LENGTH} printable ASCII characters.", field=HEADER_NAME
+        )
     return key
 
 

@@ -96,7 +96,9 @@ def search_queryset(
         matches = matches.filter(word_filter)
     page = Paginator(matches, PAGE_SIZE).get_page(request.GET.get(page_param))
     total = queryset.order_by().count() if query else page.paginator.count
-    return _build_list_page(request, page, ListPage((), singular, plural, query, total=total), page_param)
+    return _build_list_page(
+        request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=total), page_param
+    )
 
 
 def search_list(
@@ -122,7 +124,9 @@ def search_list(
     )
     page_number = request.GET.get(page_param) if anchor_index is None else anchor_index // PAGE_SIZE + 1
     page = Paginator(matches, PAGE_SIZE).get_page(page_number)
-    return _build_list_page(request, page, ListPage((), singular, plural, query, total=len(rows)), page_param)
+    return _build_list_page(
+        request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows)), page_param
+    )
 
 
 def paginate_history(request: HttpRequest, queryset: QuerySet[Any], *, order: str, default_limit: int = 25) -> ListPage:
@@ -162,18 +166,18 @@ def _build_list_page(request: HttpRequest, page: Page[Any], base_page: ListPage,
         for name, value in request.GET.items()
         if name not in (SEARCH_PARAM, ANCHOR_PARAM) and not name.endswith("page")
     ]
+    previous_url = next_url = ""
+    if current_number > 1:
+        previous_number = current_number - 1 if current_number > 2 else ""  # the first page has no page parameter
+        previous_url = update_query_string(request, **{page_param: previous_number, ANCHOR_PARAM: ""})
+    if current_number < last_number:
+        next_url = update_query_string(request, **{page_param: current_number + 1, ANCHOR_PARAM: ""})
     return replace(
         base_page,
         preserved_params=preserved_params,
         rows=list(page),
         start_index=page.start_index(),
         match_count=page.paginator.count,
-        previous_url=update_query_string(
-            request, **{page_param: current_number - 1 if current_number > 2 else "", ANCHOR_PARAM: ""}
-        )
-        if current_number > 1
-        else "",
-        next_url=update_query_string(request, **{page_param: current_number + 1, ANCHOR_PARAM: ""})
-        if current_number < last_number
-        else "",
+        previous_url=previous_url,
+        next_url=next_url,
     )

@@ -58,7 +58,7 @@ def _parse_limit(text: str | None, default_limit: int) -> int:
     if text is None:
         return default_limit
     if not (text.isascii() and text.isdigit() and len(text) < 5 and 1 <= int(text) <= MAX_LIMIT):
-        raise InvalidInputError(f"limit: give a whole number from 1 to {MAX_LIMIT}.", field="limit")
+        raise InvalidInputError(f"limit: must be an integer from 1 to {MAX_LIMIT}.", field="limit")
     return int(text)
 
 
@@ -84,10 +84,10 @@ def _decode_cursor(model: type[Model], field: str, cursor: str) -> tuple[Any, An
         raw = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
         last_value, last_id = json.loads(raw)
         if "\x00" in last_value or last_id is None:
-            raise ValueError("no row has this place")
+            raise ValueError("invalid cursor position")
         return _get_model_field(model, field).to_python(last_value), model._meta.pk.to_python(last_id)
     except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
-        raise InvalidInputError("after: this is not a cursor of this list.", field="after") from error
+        raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
 
 
 def paginate_list(
@@ -97,7 +97,7 @@ def paginate_list(
     limit, after, rows = _parse_limit(request.GET.get("limit"), DEFAULT_LIMIT), request.GET.get("after"), list(rows)
     index_by_key = {str(getattr(row, key)): index for index, row in enumerate(rows)}
     if after is not None and after not in index_by_key:
-        raise InvalidInputError("after: this is not a cursor of this list.", field="after")
+        raise InvalidInputError("after: invalid pagination cursor.", field="after")
     remaining_rows = rows[index_by_key[after] + 1 :] if after is not None else rows
     cursor = str(getattr(remaining_rows[limit - 1], key)) if len(remaining_rows) > limit else None
     return {"items": [render(row) for row in remaining_rows[:limit]], "next": cursor}

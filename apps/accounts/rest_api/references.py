@@ -14,7 +14,7 @@ from apps.accounts.visibility import filter_visible_to
 from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
 ModelT = TypeVar("ModelT", bound=Model)
-NOT_FOUND_MESSAGE = "There is no such thing here."
+NOT_FOUND_MESSAGE = "Not found."
 
 
 def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, **lookup: Any) -> ModelT:
@@ -35,7 +35,7 @@ def resolve_reference(
     Raises InvalidInputError (422 `unknown_reference`) with the same message for a foreign, hidden or unknown row.
     """
     if (row := _find_visible(model_or_queryset, get_viewer(request), lookup)) is None:
-        raise InvalidInputError(f"{field}: there is no such thing here.", code="unknown_reference", field=field)
+        raise InvalidInputError(f"{field}: not found.", code="unknown_reference", field=field)
     return row
 
 

@@ -47,7 +47,9 @@ def authenticate(raw_token: str, request: HttpRequest) -> Token | None:
     token = _find_by_prefix(prefix) if marker == "rb" and prefix.isalnum() and prefix.isascii() else None
     guess_counter_key = f"wrong-secrets:{prefix}:{rate_limits.get_client_ip(request)}"
     if token is not None and attempt_counter.get_count(guess_counter_key) >= MAX_GUESSES:
-        raise _build_rate_limit_error(GUESS_WINDOW, "Too many wrong secrets for this token from here.")
+        raise _build_rate_limit_error(
+            GUESS_WINDOW, "Too many failed authentication attempts for this token from your IP address."
+        )
     if token is not None and hmac.compare_digest(token.secret_hash, hash_secret(secret)):
         return token if is_valid(token) else None
     if token is not None:
@@ -69,13 +71,12 @@ def count_call(token: Token) -> None:
     """Count a call against the token's per-minute limit. Raises RateLimitError if the limit is reached."""
     now = timezone.now()
     window_start = token.window_started_at
-    if (
-        window_start is not None and now - RATE_LIMIT_WINDOW < window_start <= now
-    ):  # a start in the future comes from a wrong clock
+    # A window that starts in the future comes from a wrong clock, so it is treated as expired.
+    if window_start is not None and now - RATE_LIMIT_WINDOW < window_start <= now:
         if token.calls_in_window >= MAX_CALLS_PER_WINDOW:
             retry_after = max(1, int((window_start + RATE_LIMIT_WINDOW - now).total_seconds()) + 1)
             raise RateLimitError(
-                f"More than {MAX_CALLS_PER_WINDOW} calls in a minute. Try again in {retry_after} s.",
+                f"Rate limit of {MAX_CALLS_PER_WINDOW} requests per minute exceeded. Try again in {retry_after}s.",
                 retry_after=retry_after,
             )
         Token.objects.filter(pk=token.pk).update(calls_in_window=F("calls_in_window") + 1, last_used_at=now)
@@ -99,10 +100,10 @@ def _count_failure(request: HttpRequest) -> None:
         attempt_counter.increment(f"failed-tokens:{rate_limits.get_client_ip(request)}", RATE_LIMIT_WINDOW)
         > MAX_FAILURES_PER_WINDOW
     ):
-        raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many calls with tokens that are not valid.")
+        raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many requests with invalid tokens.")
 
 
 def _build_rate_limit_error(window: timedelta, reason: str) -> RateLimitError:
     minutes = max(1, int(window.total_seconds()) // 60)
     wait_text = f"{minutes} minute{'' if minutes == 1 else 's'}"
-    return RateLimitError(f"{reason} Wait {wait_text}.", retry_after=int(window.total_seconds()))
+    return RateLimitError(f"{reason} Try again in {wait_text}.", retry_after=int(window.total_seconds()))

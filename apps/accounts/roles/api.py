@@ -31,10 +31,12 @@ class NewRole(rest_api.Body):
     """A custom role."""
 
     name: str = Field(min_length=1, max_length=120)
-    slug: str = Field("", max_length=60, description="Made from the name when absent; it stays.")
+    slug: str = Field(
+        "", max_length=60, description="Defaults to a slug generated from the name. Cannot be changed later."
+    )
     duties: str = Field("", max_length=2000)
     rights: list[PermissionCode] = Field(
-        default_factory=list, max_length=50, description="What it may everywhere here."
+        default_factory=list, max_length=50, description="Organisation-wide permissions."
     )
 
 
@@ -52,14 +54,14 @@ class PlaceRights(rest_api.Body):
     service: str
     environment: str | None = None
     rights: list[ScopedPermissionCode] = Field(
-        max_length=50, description="An empty list takes back what was given there."
+        max_length=50, description="Permissions in this scope. An empty list removes the grant."
     )
 
 
 class Substitutes(rest_api.Body):
-    """The ordered list of people who fill the role's approver slot if its holders do not respond in time."""
+    """The backup approvers for a role, by priority. They can approve if the role's members do not respond in time."""
 
-    people: list[str] = Field(max_length=50, description="Ids of GET /people.")
+    people: list[str] = Field(max_length=50, description="User IDs from GET /people.")
 
 
 class NewHolding(rest_api.Body):
@@ -69,13 +71,13 @@ class NewHolding(rest_api.Body):
 
 
 class Contact(rest_api.Body):
-    """A person's contact details."""
+    """A user's contact details."""
 
     phone: str = Field("", max_length=40)
 
 
 class RoleAnswer(Schema):
-    """A role with its duties, organisation-wide and scoped permissions, holders and substitutes."""
+    """A role with its responsibilities, organisation-wide and scoped permissions, members and backup approvers."""
 
     id: str
     slug: str
@@ -101,7 +103,7 @@ class Roles(Schema):
     next: str | None
 
 
-@router.get("/roles", response=Roles, summary="List the roles of the organisation")
+@router.get("/roles", response=Roles, summary="List roles")
 def list_roles(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Ordered by slug. Requires the `see_internal` permission."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -109,26 +111,26 @@ def list_roles(request: Request, listing: Query[rest_api.Listing]) -> dict[str, 
     return rest_api.paginate(request, roles, order="slug", render=lambda role: role_as_json(role, request.actor))
 
 
-@router.get("/roles/{slug}", response=RoleAnswer, summary="One role")
+@router.get("/roles/{slug}", response=RoleAnswer, summary="Get a role")
 def get_role(request: Request, slug: str) -> dict[str, Any]:
-    """Includes holders, substitutes and scoped permissions. Requires the `see_internal` permission."""
+    """Includes members, backup approvers and scoped permissions. Requires the `see_internal` permission."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     return _serialize_role_by_slug(request, slug)
 
 
-@router.post("/roles", response={201: RoleAnswer}, summary="New role")
+@router.post("/roles", response={201: RoleAnswer}, summary="Create a role")
 @rest_api.idempotent
 def create_role(request: Request, body: NewRole) -> Status:
-    """Requires the `admin` scope and an administrator."""
+    """Administrators only. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.require_person(request)
     role = changes.create_role(request.organisation, by=actor, **body.model_dump())
     return Status(201, _serialize_role_by_slug(request, role.slug))
 
 
-@router.patch("/roles/{slug}", response=ChangedRole, summary="Rename a role, or change what it may")
+@router.patch("/roles/{slug}", response=ChangedRole, summary="Update a role")
 def change_role(request: Request, slug: str, body: RoleChange) -> dict[str, Any]:
-    """Permission changes apply from each holder's next request."""
+    """Permission changes apply from each member's next request."""
     role = _get_role_for_update(request, slug)
     current_fields = {"name": role.name, "duties": role.duties, "rights": role.rights}
     changes.change_role(
@@ -137,7 +139,7 @@ def change_role(request: Request, slug: str, body: RoleChange) -> dict[str, Any]
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 
-@router.put("/roles/{slug}/grants", response=ChangedRole, summary="Set what a role may in one place")
+@router.put("/roles/{slug}/grants", response=ChangedRole, summary="Set a role's scoped permissions")
 def set_grant(request: Request, slug: str, body: PlaceRights) -> dict[str, Any]:
     """The scope is a service or one of its environments."""
     role = _get_role_for_update(request, slug)
@@ -149,9 +151,9 @@ def set_grant(request: Request, slug: str, body: PlaceRights) -> dict[str, Any]:
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 
-@router.put("/roles/{slug}/substitutes", response=ChangedRole, summary="Name who stands in for a role")
+@router.put("/roles/{slug}/substitutes", response=ChangedRole, summary="Set a role's backup approvers")
 def set_substitutes(request: Request, slug: str, body: Substitutes) -> dict[str, Any]:
-    """Replaces the whole ordered list. An empty list removes all substitutes."""
+    """Replaces the whole ordered list. An empty list removes all backup approvers."""
     role = _get_role_for_update(request, slug)
     people = [
         rest_api.resolve_reference(Person, request, "people", pk=person_id) for person_id in dict.fromkeys(body.people)
@@ -160,7 +162,7 @@ def set_substitutes(request: Request, slug: str, body: Substitutes) -> dict[str,
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 
-@router.post("/people/{id}/roles", response={201: dict}, summary="Give a person a role")
+@router.post("/people/{id}/roles", response={201: dict}, summary="Assign a role to a user")
 @rest_api.idempotent
 def create_holding(request: Request, id: str, body: NewHolding) -> Status:
     """Assigning a role twice has no effect. `waits_for` lists anything that needs a second approval first."""
@@ -171,18 +173,18 @@ def create_holding(request: Request, id: str, body: NewHolding) -> Status:
     return Status(201, {**person_as_json(person, request.actor), "waits_for": pending_changes_as_json(person)})
 
 
-@router.delete("/people/{id}/roles/{slug}", response=dict, summary="Take a role from a person")
+@router.delete("/people/{id}/roles/{slug}", response=dict, summary="Remove a role from a user")
 def delete_holding(request: Request, id: str, slug: str) -> dict[str, Any]:
-    """Takes effect from the person's next request."""
+    """Takes effect from the user's next request."""
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person, request, pk=id)
     lifecycle.revoke_role(person, rest_api.get_or_404(Role, request, slug=slug), by=rest_api.require_person(request))
     return person_as_json(person, request.actor)
 
 
-@router.put("/people/{id}/contact", response=dict, summary="Change how a person is called")
+@router.put("/people/{id}/contact", response=dict, summary="Update a user's contact details")
 def set_contact(request: Request, id: str, body: Contact) -> dict[str, Any]:
-    """Your own details require the `write` scope. Administrators can change other people's with the `admin` scope."""
+    """Updating your own details requires the `write` scope. Administrators can update any user with `admin`."""
     actor = rest_api.require_person(request)
     person = rest_api.get_or_404(Person, request, pk=id)
     rest_api.require_scope(request, *((rest_api.WRITE, rest_api.ADMIN) if actor.pk == person.pk else (rest_api.ADMIN,)))

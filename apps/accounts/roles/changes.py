@@ -45,7 +45,7 @@ def create_role(
         with transaction.atomic():
             role.save()
     except IntegrityError as error:
-        raise InvalidInputError(f"slug: there is already a role {role.slug}.", field="slug") from error
+        raise InvalidInputError(f"slug: a role with the slug {role.slug} already exists.", field="slug") from error
     grants.sync_permissions([role])
     record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=_format_permissions(role.rights))
     return role
@@ -63,11 +63,11 @@ def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by
     gained_permissions = _get_effective_gain(role, set(_clean_permissions(rights, ALL_PERMISSIONS)) - set(role.rights))
     arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(rights)}
     change = SensitiveChange(
-        "role.change",
-        role,
-        f"Let {role.name} also {_format_permissions(gained_permissions)}",
-        arguments,
-        gained_permissions,
+        action="role.change",
+        subject=role,
+        title=f"Allow {role.name} to {_format_permissions(gained_permissions)}",
+        arguments=arguments,
+        affected_permissions=gained_permissions,
     )
     if gained_permissions:
         reject_self_escalation(by, role, gained_permissions)
@@ -120,11 +120,11 @@ def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | Sy
     gained_permissions = _get_effective_gain(role, added_permissions - set(role.rights))
     arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(rights)}
     change = SensitiveChange(
-        "role.grant",
-        role,
-        f"Let {role.name} also {_format_permissions(gained_permissions)} in {target}",
-        arguments,
-        gained_permissions,
+        action="role.grant",
+        subject=role,
+        title=f"Allow {role.name} to {_format_permissions(gained_permissions)} in {target}",
+        arguments=arguments,
+        affected_permissions=gained_permissions,
     )
     return grant if request_second_approval(change, by=by) else _apply_grant(role, scope_field, target, rights, by)
 
@@ -136,7 +136,7 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     target_model = apps.get_model(SERVICE_LABEL if arguments["place"] == "service" else ENVIRONMENT_LABEL)
     target = target_model.objects.filter(pk=arguments["id"], organisation_id=by.organisation_id).first()
     if target is None:
-        raise ApplicationError("The place is gone. Nothing was changed.")
+        raise ApplicationError("The service or environment no longer exists. Nothing was changed.")
     _apply_grant(role, arguments["place"], target, arguments["rights"], by)
 
 
@@ -173,10 +173,10 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
     role = _lock_role(role)
     substitutes = list(dict.fromkeys(people))
     if len(substitutes) > MAX_SUBSTITUTES:
-        raise InvalidInputError(f"people: name at most {MAX_SUBSTITUTES}.", field="people")
+        raise InvalidInputError(f"people: a role can have at most {MAX_SUBSTITUTES} backup approvers.", field="people")
     for person in substitutes:
         if person.organisation_id != role.organisation_id or not person.active:
-            raise InvalidInputError("people: there is no such thing here.", code="unknown_reference", field="people")
+            raise InvalidInputError("people: not found.", code="unknown_reference", field="people")
     existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
     if any(person.pk == by.pk and person.pk not in existing_ids for person in substitutes):
         reject_self_escalation(by, role, set(role.rights), self_assigning=True)
@@ -184,11 +184,11 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
     affected_permissions = frozenset(role.rights) if added_names else frozenset()
     arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
     change = SensitiveChange(
-        "role.substitutes",
-        role,
-        f"Let {' and '.join(added_names)} stand in for {role.name}",
-        arguments,
-        affected_permissions,
+        action="role.substitutes",
+        subject=role,
+        title=f"Add {' and '.join(added_names)} to the backup approvers for {role.name}",
+        arguments=arguments,
+        affected_permissions=affected_permissions,
     )
     return role if request_second_approval(change, by=by) else _replace_substitutes(role, substitutes, by)
 
@@ -216,7 +216,7 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
         role,
         by=by,
         name=role.name,
-        people=", ".join(substitute.name for substitute in substitutes) or "nobody",
+        people=", ".join(substitute.name for substitute in substitutes) or "none",
     )
     return role
 
@@ -234,7 +234,7 @@ def _get_effective_gain(role: Role, rights: Iterable[str]) -> frozenset[str]:
 def _get_role_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Role:
     role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
     if role is None:
-        raise ApplicationError("The role is gone. Nothing was changed.")
+        raise ApplicationError("The role no longer exists. Nothing was changed.")
     return role
 
 
@@ -251,8 +251,9 @@ def _lock_role(role: Role) -> Role:
 def _clean_permissions(rights: Iterable[str], allowed: frozenset[str]) -> list[str]:
     requested_permissions = set(rights)
     if invalid_permissions := sorted(requested_permissions - allowed):
-        scope_suffix = "" if invalid_permissions[0] not in ALL_PERMISSIONS else " in one place only"
-        raise InvalidInputError(f"rights: {invalid_permissions[0]!r} cannot be given{scope_suffix}.", field="rights")
+        permission = invalid_permissions[0]
+        problem = "can only be granted organisation-wide" if permission in ALL_PERMISSIONS else "is not a permission"
+        raise InvalidInputError(f"rights: {permission!r} {problem}.", field="rights")
     return sorted(requested_permissions)
 
 
@@ -262,13 +263,15 @@ def _require_other_admin_role(role: Role) -> None:
         organisation_id=role.organisation_id, role__rights__contains=[ADMINISTER], person__active=True
     ).exclude(role=role)
     if not other_assignments.exists():
-        raise ApplicationError(f"Nobody would be left to look after people here: {role.name} keeps that right.")
+        raise ApplicationError(
+            f"Cannot remove the administrator permission from {role.name}: no one would be able to manage users."
+        )
 
 
 def _format_permissions(rights: Iterable[str]) -> str:
     return (
         "; ".join(PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in set(rights))
-        or "nothing"
+        or "none"
     )
 
 

@@ -33,6 +33,6 @@ class Command(BaseCommand):
                 options["slug"], name=options["name"], time_zone=options["time_zone"], by=SYSTEM
             )
             person = lifecycle.add_person(organisation, email=options["admin"], roles=[ADMINISTRATOR], by=SYSTEM)
-        self.stdout.write(f"Created {organisation.name} ({organisation.slug}). {person.email} administers it.")
+        self.stdout.write(f"Created {organisation.name} ({organisation.slug}) with administrator {person.email}.")
         if not person.has_password:
-            self.stdout.write(f"They choose a password here: {invitations.build_password_link(person)}")
+            self.stdout.write(f"Password setup link: {invitations.build_password_link(person)}")

@@ -19,27 +19,27 @@ class Command(BaseCommand):
     person apart EMAIL EMAIL --organisation SLUG
     person erase EMAIL --organisation SLUG [--yes]"""
 
-    help = "Add a person to an organisation, erase one, or say that two accounts there are two people."
+    help = "Add or erase a user, or mark two similar accounts as belonging to different people."
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
         subparsers = parser.add_subparsers(dest="deed", required=True)
-        create_parser = subparsers.add_parser("create", help="add a person")
+        create_parser = subparsers.add_parser("create", help="add a user")
         create_parser.add_argument("email", nargs="?", metavar="EMAIL")
         create_parser.add_argument("--organisation", required=True, metavar="SLUG")
         create_parser.add_argument("--role", action="extend", nargs="+", default=[], dest="roles", metavar="ROLE")
         create_parser.add_argument("--name", default="")
-        create_parser.add_argument("--password-stdin", action="store_true", help="read it from standard input")
-        apart_parser = subparsers.add_parser("apart", help="say that two accounts that look alike belong to two people")
+        create_parser.add_argument(
+            "--password-stdin", action="store_true", help="read the password from standard input"
+        )
+        apart_parser = subparsers.add_parser("apart", help="mark two similar accounts as belonging to different people")
         apart_parser.add_argument("emails", nargs=2, metavar="EMAIL")
         apart_parser.add_argument("--organisation", required=True, metavar="SLUG")
 
-        erase_parser = subparsers.add_parser(
-            "erase", help="take a person's name and address out of everything, for good"
-        )
+        erase_parser = subparsers.add_parser("erase", help="permanently erase a user's name and email address")
         erase_parser.add_argument("email", metavar="EMAIL")
         erase_parser.add_argument("--organisation", required=True, metavar="SLUG")
-        erase_parser.add_argument("--yes", action="store_true", help="do not ask")
+        erase_parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Dispatch to the subcommand."""
@@ -55,21 +55,21 @@ class Command(BaseCommand):
         person, other_person = (_get_person(organisation, email) for email in emails)
         with as_command_error():
             duplicate_accounts.mark_distinct(person, other_person, by=SYSTEM)
-        self.stdout.write(
-            f"{person.email} and {other_person.email} count as two people in {organisation.name} from now on."
-        )
+        self.stdout.write(f"Marked {person.email} and {other_person.email} as different people in {organisation.name}.")
 
     def _erase(self, person: Person, skip_confirmation: bool) -> None:
         """Erase the person after confirmation, since erasure is irreversible."""
         prompt = (
-            f"This erases {person.name} ({person.email}) from {person.organisation.name} for good. Type yes to go on: "
+            f"This will permanently erase {person.name} ({person.email}) from {person.organisation.name}. "
+            "Type yes to continue: "
         )
         if not skip_confirmation and not ask_confirmation(prompt):
             raise CommandError("Nothing was changed.")
         with as_command_error():
             erased_person = erasure.erase(person, by=SYSTEM)
         self.stdout.write(
-            f"Erased. {erased_person.name} stands where their name was. Backups hold them until you delete those."
+            f"User erased. They now appear as {erased_person.name}. Existing backups still contain their data "
+            "until you delete those backups."
         )
 
     def _create(self, organisation: Organisation, options: dict[str, Any]) -> None:
@@ -88,15 +88,15 @@ class Command(BaseCommand):
             )
         self.stdout.write(f"Added {person.email} to {organisation.name}.")
         if user_existed and password:
-            self.stderr.write("The account was here before; its password was not changed.")
+            self.stderr.write("The account already exists, so its password was not changed.")
         elif not person.has_password:
-            self.stdout.write(f"They choose a password here: {invitations.build_password_link(person)}")
+            self.stdout.write(f"Password setup link: {invitations.build_password_link(person)}")
 
 
 def _get_person(organisation: Organisation, email: str) -> Person:
     person = Person.objects.filter(organisation=organisation, email=email.strip().lower()).first()
     if person is None:
-        raise CommandError(f"Nobody in {organisation.name} has the address {email}. Nothing was changed.")
+        raise CommandError(f"User {email} not found in {organisation.name}. Nothing was changed.")
     return person
 
 
@@ -104,7 +104,7 @@ def _split_email_and_roles(email: str | None, roles: list[str]) -> tuple[str, li
     """Return the email and roles, also when argparse consumed the email as a role after `--role founder`."""
     email = email or next((argument for argument in roles if "@" in argument), None)
     if email is None:
-        raise CommandError("email: say who it is, by their address. Nobody was added.")
+        raise CommandError("email: an email address is required. No user was added.")
     return email, [role for role in roles if role != email]
 
 
@@ -113,5 +113,5 @@ def _read_password(email: str) -> str:
     try:
         validate_password(password, User(email=email))
     except ValidationError as error:
-        raise CommandError(f"The password was not accepted: {' '.join(error.messages)} Nobody was added.") from error
+        raise CommandError(f"Invalid password: {' '.join(error.messages)} No user was added.") from error
     return password

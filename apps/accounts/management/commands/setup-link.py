@@ -11,11 +11,11 @@ from apps.timeline.exceptions import ApplicationError
 class Command(BaseCommand):
     """Prints only the link on stdout, and nothing there once an organisation exists."""
 
-    help = "Print the one-time set-up link (valid for 30 minutes), or nothing when there is an organisation."
+    help = "Print a one-time setup link, valid for 30 minutes. No link is printed if an organisation already exists."
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("--if-empty", action="store_true", help="be quiet when there is nothing to do")
+        parser.add_argument("--if-empty", action="store_true", help="exit silently if an organisation already exists")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Create and print a setup link."""

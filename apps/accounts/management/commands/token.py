@@ -14,7 +14,7 @@ from apps.timeline.audit_log import SYSTEM
 class Command(BaseCommand):
     """token create --user EMAIL --name NAME [--organisation SLUG] [--scope SCOPE …]"""
 
-    help = "Create a token that acts as a person, in one organisation."
+    help = "Create a personal API token for a user in one organisation."
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -38,9 +38,12 @@ class Command(BaseCommand):
                 scopes=options["scopes"] or ["read"],
                 by=SYSTEM,
             )
-        summary = f"{token.name} acts as {person.email} in {person.organisation.name}: {', '.join(token.scopes)}."
-        expiry_note = f" It ends on {token.expires_at:%Y-%m-%d}." if token.expires_at else ""
-        self.stderr.write(f"{summary}{expiry_note} It is shown only now.")
+        summary = (
+            f"Created token {token.name} for {person.email} in {person.organisation.name}. Scopes: "
+            f"{', '.join(token.scopes)}."
+        )
+        expiry_note = f" Expires on {token.expires_at:%Y-%m-%d}." if token.expires_at else ""
+        self.stderr.write(f"{summary}{expiry_note} The token will not be shown again.")
         self.stdout.write(secret)
 
 
@@ -50,8 +53,8 @@ def _get_active_person(email: str, slug: str | None) -> Person:
         people = people.filter(organisation=get_organisation(slug))
     matches = list(people.order_by("organisation__slug"))
     if not matches:
-        raise CommandError(f"There is no active person {email}{f' in {slug}' if slug else ''}. No token was made.")
+        raise CommandError(f"Active user {email} not found{f' in {slug}' if slug else ''}. No token was created.")
     if len(matches) > 1:
         slugs = ", ".join(person.organisation.slug for person in matches)
-        raise CommandError(f"{email} is in several organisations. Say which with --organisation: {slugs}.")
+        raise CommandError(f"{email} belongs to multiple organisations. Specify one with --organisation: {slugs}.")
     return matches[0]
