@@ -1,7 +1,7 @@
 """All user-facing text of the incident status page, the organisation's status page and subscriber emails.
 
-Templates use `{% status_words as labels %}` and `{{ labels.UPDATE_OVERDUE }}`. Phase names are the labels of `IncidentState`,
-because the team sees the same ones.
+Templates use `{% status_words as labels %}` and `{{ labels.UPDATE_OVERDUE }}`. Phase names are the labels of
+`IncidentState`, because the team sees the same ones.
 """
 
 from __future__ import annotations

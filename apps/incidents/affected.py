@@ -34,12 +34,14 @@ def mark_affected(
     incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
     may_lead(by, incident).raise_if_denied()
     if any(component.service_id != incident.service_id for component in parts or ()):
-        raise InvalidInputError("That part belongs to another service.", field="parts", code="unknown_reference")
+        raise InvalidInputError(
+            "The component belongs to a different service.", field="parts", code="unknown_reference"
+        )
     if parts is not None and _replace_marks(incident, "part", parts):
-        names = ", ".join(component.name for component in parts) or "no part in particular"
+        names = ", ".join(component.name for component in parts) or "none specified"
         record_event(events.COMPONENTS_MARKED, incident, by=by, incident=incident, parts=names)
     if clients is not None and _replace_marks(incident, "client", clients):
-        names = ", ".join(client.name for client in clients) or "none in particular"
+        names = ", ".join(client.name for client in clients) or "none specified"
         record_event(events.CLIENTS_MARKED, incident, by=by, incident=incident, clients=names)
     return incident
 

@@ -54,9 +54,8 @@ def build_row_parser(context: ImportContext) -> RowParser:
     def parse_row(cells: Cells) -> ImportEntry:
         name = normalise_whitespace(validation.clean_name(cells.get("name", ""), "name", limit=120))
         existing_name = existing_names.get(name.casefold())
-        return ImportEntry(
-            name.casefold(), name, name, f"Is named already, as {existing_name}." if existing_name else ""
-        )
+        duplicate_message = f"Already exists as {existing_name}." if existing_name else ""
+        return ImportEntry(name.casefold(), name, name, duplicate_message)
 
     return parse_row
 
@@ -65,7 +64,7 @@ def add_clients(context: ImportContext, new_names: Sequence[str]) -> str:
     """Add the imported clients to the existing ones."""
     existing_names = [client.name for client in terms.list_clients(context.organisation.pk)]
     terms.set_clients(context.organisation, by=context.by, names=[*existing_names, *new_names])
-    return "Incidents can name them from now on."
+    return "You can now mark these clients as affected in incidents."
 
 
 def export_clients(context: ImportContext) -> Iterator[Mapping[str, str]]:
@@ -77,7 +76,7 @@ CLIENT_IMPORT = Importer(
     slug="clients",
     singular="client",
     plural="clients",
-    intro="The names of those you serve: agencies, tenants, or other clients.",
+    intro="Import client names, such as agencies or tenants.",
     list_title="Severities and clients",
     list_url_name="incidents:terms",
     columns=COLUMNS,

@@ -67,8 +67,12 @@ def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
     for acknowledgement in Debt.objects.filter(incident=incident, person__active=True).select_related(
         "person", "question"
     ):
-        name, read_at = acknowledgement.person.name, acknowledgement.acknowledged_at
-        title, evidence = f"{name} must read: {acknowledgement.question.title}", f"{name} says so" if read_at else ""
+        name, acknowledged_at = acknowledgement.person.name, acknowledgement.acknowledged_at
         yield FollowUp(
-            title, name, acknowledgement.due_at, read_at, evidence, f"{reverse('approvals:questions')}#debts"
+            title=f"Acknowledgement from {name}: {acknowledgement.question.title}",
+            owner=name,
+            due_at=acknowledgement.due_at,
+            completed_at=acknowledged_at,
+            evidence=f"Acknowledged by {name}" if acknowledged_at else "",
+            url=f"{reverse('approvals:questions')}#debts",
         )

@@ -24,10 +24,10 @@ FIELD_CLEANERS: Mapping[str, Callable[[Any], Any]] = {
     "externally_visible": bool,
 }
 FIELD_LABELS = {
-    "summary": "what is known",
-    "started_at": "when it began",
-    "affected_users_percent": "how many users are affected",
-    "externally_visible": "whether it is visible from outside",
+    "summary": "summary",
+    "started_at": "start time",
+    "affected_users_percent": "affected users",
+    "externally_visible": "customer visibility",
 }
 
 
@@ -48,7 +48,10 @@ def correct(incident: Incident, *, by: Principal, **fields: Any) -> Incident:
     for name in old_values:
         setattr(incident, name, new_values[name])
     if "started_at" in old_values and incident.started_at > incident.declared_at:
-        raise InvalidInputError("It began before it was declared. Nothing was changed.", field="started_at")
+        raise InvalidInputError(
+            "The start time must not be later than the time the incident was declared. Nothing was changed.",
+            field="started_at",
+        )
     incident.save(update_fields=list(old_values))
     if old_values.pop("title", None):
         declared_event = Event.objects.for_incident(incident.pk).filter(kind=events.DECLARED.name).first()
@@ -57,7 +60,7 @@ def correct(incident: Incident, *, by: Principal, **fields: Any) -> Incident:
         )
     if old_values:
         changes = [
-            f"{FIELD_LABELS[name]}: {_format_value(new_values[name])} (before: {_format_value(old_value)})"
+            f"{FIELD_LABELS[name]} from {_format_value(old_value)} to {_format_value(new_values[name])}"
             for name, old_value in old_values.items()
         ]
         record_event(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes="; ".join(changes))
@@ -65,8 +68,11 @@ def correct(incident: Incident, *, by: Principal, **fields: Any) -> Incident:
 
 
 def _format_value(value: Any) -> str:
+    """Format a field value for the audit log. The only float field is a percentage."""
     if isinstance(value, datetime):
         return f"{value.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     if isinstance(value, bool):
         return "yes" if value else "no"
-    return f"{value:g} %" if isinstance(value, float) else f"“{value}”" if value else "nothing"
+    if isinstance(value, float):
+        return f"{value:g}%"
+    return f"“{value}”" if value else "(empty)"

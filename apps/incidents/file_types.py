@@ -48,7 +48,7 @@ MARKUP_MARKERS = ("<!doctype", "<html", "<svg", "<script", "<?xml", "<?php", "<b
 ACTIVE_PDF_MARKERS = (b"/JavaScript", b"/JS", b"/Launch", b"/EmbeddedFile", b"/OpenAction", b"/XFA")
 SNIFF_LENGTH = 1024  # leading characters that a browser sniffs for markup
 CONTROL_CHARACTERS = frozenset(map(chr, range(32))) - frozenset("\t\n\r\f\x1b")  # ESC: log colours
-UNKNOWN_TYPE_MESSAGE = "is of a kind that is not taken; put it into a zip file"
+UNKNOWN_TYPE_MESSAGE = "has an unsupported file type; upload it in a ZIP archive"
 
 
 @dataclass(frozen=True)
@@ -64,10 +64,10 @@ def detect_file_type(content: bytes) -> FileType:
     if not content:
         return FileType(rejection_reason="is empty")
     if content.startswith(EXECUTABLE_SIGNATURES):
-        return FileType(rejection_reason="could run on somebody's machine")
+        return FileType(rejection_reason="is an executable file, which is not allowed")
     if content.startswith(LEGACY_OFFICE_SIGNATURE):
         return FileType(
-            rejection_reason="is an office file that may hold macros; save it as .docx or .xlsx, or as a PDF"
+            rejection_reason="is a legacy Office file that may contain macros; save it as .docx, .xlsx or PDF"
         )
     for signature, media_type in MAGIC_NUMBERS:
         if content.startswith(signature):
@@ -81,7 +81,7 @@ def detect_file_type(content: bytes) -> FileType:
     if content.startswith(b"%PDF-"):
         has_active_content = any(marker in content for marker in ACTIVE_PDF_MARKERS)
         return (
-            FileType(rejection_reason="is a PDF that does more than show pages")
+            FileType(rejection_reason="is a PDF with active content, such as scripts or embedded files")
             if has_active_content
             else FileType(PDF)
         )
@@ -91,9 +91,9 @@ def detect_file_type(content: bytes) -> FileType:
 def _detect_zip_type(content: bytes) -> FileType:
     """Distinguish office files and plain archives from executable ones. Zip member names are stored uncompressed."""
     if b"vbaProject.bin" in content:
-        return FileType(rejection_reason="is an office file with macros; save it without them, or as a PDF")
+        return FileType(rejection_reason="contains Office macros; save it without macros or as a PDF")
     if b"META-INF/MANIFEST.MF" in content:
-        return FileType(rejection_reason="could run on somebody's machine")
+        return FileType(rejection_reason="is an executable file, which is not allowed")
     return FileType(
         next((media_type for member_name, media_type in OFFICE_PARTS if member_name in content), "application/zip")
     )
@@ -106,8 +106,11 @@ def _detect_text_type(content: bytes) -> FileType:
         text = content.decode(encoding)
     except UnicodeDecodeError:
         text = content.decode("cp1252", "replace") if encoding == "utf-8" else "\0"
+    # Control characters, or more than 1% undecodable characters, indicate binary data.
     if not CONTROL_CHARACTERS.isdisjoint(text) or text.count("\ufffd") > len(text) // 100:
         return FileType(rejection_reason=UNKNOWN_TYPE_MESSAGE)
     if any(marker in text[:SNIFF_LENGTH].lower() for marker in MARKUP_MARKERS):
-        return FileType(rejection_reason="is a page that a browser would run; attach a picture of it")
+        return FileType(
+            rejection_reason="contains HTML or other markup that a browser could execute; attach a screenshot instead"
+        )
     return FileType(PLAIN_TEXT)

@@ -19,7 +19,7 @@ from apps.deployments.models import Environment
 
 @dataclass(frozen=True)
 class Measurement:
-    """The latest value for one threshold. `text` states both: "25 % of requests fail (limit 1 %)"."""
+    """The latest value for one threshold. `text` states both the value and the threshold."""
 
     value: float
     threshold: float
@@ -50,8 +50,10 @@ class Health:
 
     @property
     def state(self) -> str:
-        """ "broken" if any threshold is breached, "in_order" if none is, "unmeasured" without fresh measurements."""
-        return "broken" if self.breaches else "in_order" if self.fresh else "unmeasured"
+        """The state: "broken" if any threshold is breached, "in_order" if none is, "unmeasured" without fresh data."""
+        if self.breaches:
+            return "broken"
+        return "in_order" if self.fresh else "unmeasured"
 
     @property
     def primary_measurement(self) -> Measurement | None:

@@ -16,7 +16,7 @@ def clean_title(text: str) -> str:
     """Return the title collapsed to one line."""
     text = " ".join(text.split())
     if not text:
-        raise InvalidInputError("Say in a few words what is broken.", field="title")
+        raise InvalidInputError("Enter a title.", field="title")
     return clean_text(text, "title", limit=200)
 
 
@@ -34,7 +34,7 @@ def clean_started_at(started_at: datetime | None) -> datetime:
 def clean_affected_percent(value: float | None) -> float | None:
     """Return the percentage of affected users, or None if it is unknown."""
     if value is not None and not 0 <= value <= 100:
-        raise InvalidInputError("The affected users are a share from 0 to 100 percent.", field="affected_users_percent")
+        raise InvalidInputError("Affected users must be a percentage from 0 to 100.", field="affected_users_percent")
     return value
 
 

@@ -86,7 +86,7 @@ def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> In
 
 @transaction.atomic
 def take_command(incident: Incident, *, by: Person) -> Incident:
-    """Make `by` the incident lead. Idempotent."""
+    """Make `by` the incident commander. Idempotent."""
     incident = _lock_active(incident)
     may_lead(by, incident).raise_if_denied()
     if incident.commander_id == by.pk:
@@ -99,14 +99,17 @@ def take_command(incident: Incident, *, by: Person) -> Incident:
 
 @transaction.atomic
 def assign_command(incident: Incident, *, by: Principal, commander: Person) -> Incident:
-    """Set the incident lead, even after the incident is resolved.
+    """Set the incident commander, even after the incident is resolved.
 
     Raises `ForbiddenError`, or `InvalidInputError` if `commander` may not lead it.
     """
     incident = _lock(incident)
     may_lead(by, incident).raise_if_denied()
     if not (commander.active and may_lead(commander, incident)):
-        raise InvalidInputError(f"{commander.name} may not lead this incident. Nothing was changed.", field="commander")
+        raise InvalidInputError(
+            f"{commander.name} does not have permission to be incident commander. Nothing was changed.",
+            field="commander",
+        )
     if incident.commander_id != commander.pk:
         incident.commander = commander
         incident.save(update_fields=["commander"])
@@ -162,7 +165,7 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
         return incident
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
-    risk_label = "at risk" if at_risk else "not at risk after all"
+    risk_label = "at risk" if at_risk else "not at risk"
     record_event(
         events.PRIVACY_ASSESSED,
         incident,
@@ -183,7 +186,7 @@ def identify(incident: Incident, *, by: Principal, suspect: Deployment | None = 
     incident = _lock(incident) if suspect else _lock_active(incident)
     may_lead(by, incident).raise_if_denied()
     if suspect and suspect.environment_id != incident.environment_id:
-        raise InvalidInputError("That release was never in the environment of this incident.", field="suspect")
+        raise InvalidInputError("This release was never deployed to the incident's environment.", field="suspect")
     if suspect and suspect.pk != incident.suspect_id:
         incident.suspect = suspect
         record_event(
@@ -255,10 +258,7 @@ def resolve(incident: Incident, *, by: Principal, note: str = "", anyway: bool =
     breaches = health.describe_breaches(incident.environment)
     if breaches and not anyway:
         raise ApplicationError(
-            (
-                f"{breaches}. {incident.reference} was not resolved. Confirm that you resolve it anyway, "
-                "or go on repairing."
-            ),
+            (f"{breaches}. {incident.reference} was not resolved. Continue mitigation, or confirm to resolve anyway."),
             code="limit_broken",
             state=incident.state,
             broken=breaches,
@@ -286,13 +286,13 @@ def reopen(incident: Incident, *, by: Principal, reason: str) -> Incident:
     may_lead(by, incident).raise_if_denied()
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
     if incident.state != IncidentState.RESOLVED:
-        raise ApplicationError(f"{incident.reference} is open already. Nothing was changed.", state=incident.state)
+        raise ApplicationError(f"{incident.reference} is already open. Nothing was changed.", state=incident.state)
     detected_incidents = Incident.objects.active().filter(environment=incident.environment_id, detected=True)
     if incident.detected and (open_incident := detected_incidents.first()):
         raise ApplicationError(
             (
-                f"{open_incident.reference} is open there and goes on with what was measured. Nothing was changed. "
-                "Use that one."
+                f"{open_incident.reference} is already tracking alerts for this environment. Nothing was "
+                "changed. Use that incident instead."
             ),
             state=incident.state,
         )
@@ -315,16 +315,14 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     if incident.closed_at:
         return incident
     if incident.state != IncidentState.RESOLVED:
-        raise ApplicationError(
-            "This incident is not resolved yet. Nothing was changed. Resolve it first.", state=incident.state
-        )
+        raise ApplicationError("Resolve the incident before closing it. Nothing was changed.", state=incident.state)
     open_titles = [follow_up.title for follow_up in list_open_follow_ups(incident)]
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
     if open_titles and not reason:
         raise ApplicationError(
-            f"{len(open_titles)} {'task is' if len(open_titles) == 1 else 'tasks are'} still open: "
-            f"{'; '.join(open_titles[:3])}. "
-            "The incident was not closed. Complete them or give a reason.",
+            f"{len(open_titles)} {'follow-up is' if len(open_titles) == 1 else 'follow-ups are'} still open: "
+            f"{'; '.join(open_titles[:3])}. The incident was not closed. Complete the follow-ups or enter a "
+            "reason.",
             code="promises_open",
             open=open_titles,
         )
@@ -348,7 +346,7 @@ def _lock(incident: Incident) -> Incident:
 def _lock_active(incident: Incident) -> Incident:
     incident = _lock(incident)
     if incident.state == IncidentState.RESOLVED:
-        raise ApplicationError("This incident is resolved. Nothing was changed.", state=incident.state)
+        raise ApplicationError("This incident is already resolved. Nothing was changed.", state=incident.state)
     return incident
 
 
@@ -362,6 +360,4 @@ def _allocate_number(organisation: Organisation) -> int:
 
 def _validate_service_and_environment(organisation: Organisation, service: Service, environment: Environment) -> None:
     if service.organisation_id != organisation.pk or environment.service_id != service.pk:
-        raise InvalidInputError(
-            "There is no such service and environment here.", field="environment", code="unknown_reference"
-        )
+        raise InvalidInputError("Service or environment not found.", field="environment", code="unknown_reference")

@@ -36,7 +36,7 @@ TIMELINE_PADDING = timedelta(minutes=2)
 
 @dataclass(frozen=True)
 class Phase:
-    """One of the five incident phases. `state` is past, current or next; `at` is when it last began, if it has."""
+    """An incident phase. `state` is past, current or next; `started_at` is when it last began, if it has."""
 
     name: str
     label: str
@@ -119,19 +119,22 @@ def _get_phase_starts(incident: Incident) -> dict[str, datetime]:
 
 
 def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list[Phase]:
+    """Return all five phases in order. Once the incident is resolved, every phase is past."""
     order = list(START_EVENT_BY_PHASE)
     current_index = order.index(S(incident.state))
     phases = []
     for index, phase in enumerate(order):
-        state = "current" if index == current_index else "past" if index < current_index else "next"
-        if incident.state == S.RESOLVED and index == current_index:
+        if index < current_index or incident.state == S.RESOLVED:
             state = "past"
+        else:
+            state = "current" if index == current_index else "next"
         started_at = phase_starts.get(START_EVENT_BY_PHASE[phase]) if index <= current_index else None
         phases.append(Phase(phase.value, phase.label, state, started_at))
     return phases
 
 
 def _build_impact(incident: Incident, phase_starts: dict[str, datetime], state: str, now: datetime) -> ServiceImpact:
+    """Build the impact bar: a segment for the incident itself, then a degraded one from the start of monitoring."""
     start = incident.started_at
     recovering_since = (
         phase_starts.get(events.MONITORING_STARTED.name) if incident.state in (S.MONITORING, S.RESOLVED) else None
@@ -141,18 +144,12 @@ def _build_impact(incident: Incident, phase_starts: dict[str, datetime], state: 
     segments = [{"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}]
     if recovering_since:
         segments.append({"state": "partly", "since": recovering_since, "until": until})
-    return ServiceImpact(
-        name=incident.service.name,
-        state=state,
-        segments=segments,
-        start=start,
-        end=min(now, incident.resolved_at + TIMELINE_PADDING)
-        if incident.resolved_at
-        else now,  # never extend into the future
-    )
+    end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now  # never in the future
+    return ServiceImpact(name=incident.service.name, state=state, segments=segments, start=start, end=end)
 
 
 def _get_component_state(incident: Incident, metrics: Readings, failing: bool) -> str:
+    """Return the service's displayed state. During a rollback it is recovering once a fresh measurement is healthy."""
     if incident.state == S.RESOLVED:
         return "working"
     is_measured = metrics.error_percent is not None and not metrics.stale

@@ -89,11 +89,11 @@ def record_overdue(incident: Incident) -> bool:
 
 def _validate_audience(audience: str) -> str:
     if audience not in Visibility.values:
-        raise InvalidInputError("The audience is internal, stakeholder or public.", field="audience")
+        raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
     return audience
 
 
 def _validate_phase(phase: str) -> str:
     if phase not in IncidentState.values:
-        raise InvalidInputError(f"The phase is one of {', '.join(IncidentState.values)}.", field="phase")
+        raise InvalidInputError(f"Phase must be one of: {', '.join(IncidentState.values)}.", field="phase")
     return phase

@@ -86,7 +86,7 @@ def render_template(incident: Incident, name: str) -> MessageTemplate:
         if template.name.casefold() == name.strip().casefold():
             return _fill_error_rate(template, incident)
     available_names = ", ".join(f"“{template.name}”" for template in templates) or "none"
-    raise InvalidInputError(f"There is no template of that name here. There are: {available_names}.", field="template")
+    raise InvalidInputError(f"Template not found. Available templates: {available_names}.", field="template")
 
 
 def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTemplate:
@@ -132,6 +132,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
 def _get_release_and_target(
     incident: Incident, rollback: Rollback | None
 ) -> tuple[Deployment | None, Deployment | None]:
+    """Return the bad release and its rollback target: from the run if given, otherwise from the top suspect."""
     if rollback:
         return rollback.previous, rollback.target
     suspects = rank_suspects(incident)
@@ -192,14 +193,16 @@ def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
         ):
             check_result = _run_provider_check(link, check)
             if check_result.value is not None:
-                return FormattedMeasurement(f"{check_result.value:.3g} {UNIT_BY_CHECK[check]}")
+                return FormattedMeasurement(f"{check_result.value:.3g}{UNIT_BY_CHECK[check]}")
             problems.append(f"{provider.name}: {check_result.message}")
     if problems:
-        return FormattedMeasurement(problem=f"The error rate cannot be read now. {' '.join(problems)}")
+        return FormattedMeasurement(problem=f"Could not fetch the error rate. {' '.join(problems)}")
     probe_metrics = get_probe_metrics(incident)
     if probe_metrics.error_percent is None or probe_metrics.stale:
-        return FormattedMeasurement(problem="The error rate cannot be read: nothing is connected that measures it.")
-    return FormattedMeasurement(f"{probe_metrics.error_percent:.3g} %")
+        return FormattedMeasurement(
+            problem="Could not fetch the error rate: no connected provider or synthetic check reports it."
+        )
+    return FormattedMeasurement(f"{probe_metrics.error_percent:.3g}%")
 
 
 def _run_provider_check(link: EnvironmentConnection, check: str) -> CheckResult:

@@ -24,7 +24,7 @@ from apps.timeline.models import Event, Visibility
 AUDIENCE_LABELS = {
     Visibility.INTERNAL: "the team",
     Visibility.STAKEHOLDER: "stakeholders",
-    Visibility.PUBLIC: "everybody",
+    Visibility.PUBLIC: "the public",
 }
 
 
@@ -105,12 +105,12 @@ def get_next_update_at(incident: Incident, minutes: int | None) -> Any:
         return None
     if not 1 <= minutes <= MAX_NEXT_UPDATE_MINUTES:
         raise InvalidInputError(
-            f"Promise the next update in 1 to {MAX_NEXT_UPDATE_MINUTES} minutes, or leave it out.",
+            f"The next update must be due in 1 to {MAX_NEXT_UPDATE_MINUTES} minutes.",
             field="next_update_minutes",
         )
     if incident.state == IncidentState.RESOLVED:
         raise InvalidInputError(
-            "The incident is resolved, so no next update is due. Leave it out.", field="next_update_minutes"
+            "A next update cannot be scheduled for a resolved incident.", field="next_update_minutes"
         )
     return database_now() + timedelta(minutes=minutes)
 
@@ -131,9 +131,9 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
 
 
 def _build_commitment(incident: Incident, update: Update, next_update: Update | None) -> FollowUp:
-    """Return the commitment that `update` made."""
+    """Return the follow-up for the next update that `update` announced. Resolving the incident also completes it."""
     due_at = update.next_update_at
-    title, owner = f"Another update by {due_at:%H:%M} UTC", update.author.name if update.author else ""
+    title, owner = f"Next update by {due_at:%H:%M} UTC", update.author.name if update.author else ""
     if next_update:
         return FollowUp(
             title,
@@ -143,7 +143,7 @@ def _build_commitment(incident: Incident, update: Update, next_update: Update | 
             next_update.text,
             f"{incident.status_url}#update-{next_update.pk}",
         )
-    evidence = "The incident was resolved" if incident.resolved_at else ""
+    evidence = "Incident resolved" if incident.resolved_at else ""
     return FollowUp(title, owner, due_at, incident.resolved_at, evidence, f"{incident.get_absolute_url()}#update")
 
 
@@ -167,7 +167,7 @@ def get_stakeholder_reminder(incident: Incident) -> Reminder | None:
     """Return a reminder to inform stakeholders if the incident has no external update yet."""
     if incident.updates.exclude(audience=Visibility.INTERNAL).exists():
         return None
-    return Reminder("Stakeholders have not been told yet.", f"{incident.get_absolute_url()}#update", "Post an update")
+    return Reminder("Stakeholders have not been notified yet.", f"{incident.get_absolute_url()}#update", "Post update")
 
 
 # Each audience also receives the updates for all wider audiences.

@@ -26,6 +26,7 @@ from apps.timeline.models import Event, Visibility
 SWEEP_WINDOW = timedelta(hours=1)
 SUMMARY_DEADLINE = timedelta(hours=24)
 RESOLVED_PHASE = IncidentState.RESOLVED
+LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
 
 
 def post_missing_resolutions() -> int:
@@ -33,14 +34,13 @@ def post_missing_resolutions() -> int:
     external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
     pending_resolutions = WaitingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
     resolved = Incident.objects.filter(state=RESOLVED_PHASE, resolved_at__gt=Now() - SWEEP_WINDOW)
-    last_phase = Subquery(
-        external_updates.order_by("audience", "-created_at").values("phase")[:1]
-    )  # public sorts first
+    # "public" sorts before "stakeholder", so this is the latest phase announced to the widest audience.
+    last_phase = Subquery(external_updates.order_by("audience", "-created_at").values("phase")[:1])
     has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
     unannounced = resolved.filter(Exists(external_updates) | has_status_entry, ~Exists(pending_resolutions)).annotate(
-        last_word=last_phase
+        last_phase=last_phase
     )
-    unannounced = unannounced.filter(Q(last_word=None) | ~Q(last_word=RESOLVED_PHASE))
+    unannounced = unannounced.filter(Q(last_phase=None) | ~Q(last_phase=RESOLVED_PHASE))
     return sum(post_resolution(incident) for incident in unannounced)
 
 
@@ -55,9 +55,8 @@ def post_resolution(incident: Incident) -> int:
     audiences = set(external_updates.values_list("audience", flat=True))
     audiences |= {Visibility.PUBLIC} if playbook_messages.list_status_page_entries(locked_incident) else set()
     audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
-    latest_update = (
-        external_updates.filter(audience=audience).order_by("-created_at").first()
-    )  # it may have been reopened
+    # Check only the latest update: the incident may have been reopened since an earlier resolution.
+    latest_update = external_updates.filter(audience=audience).order_by("-created_at").first()
     if (
         locked_incident.state != RESOLVED_PHASE
         or not audiences
@@ -84,11 +83,18 @@ def _get_resolution_text(incident: Incident) -> str:
 
 def _create_follow_up_checklist(incident: Incident) -> None:
     """Create the follow-ups owed to external audiences: a summary within a day, and notice of any data loss."""
+    if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
+        return  # checklists are deduplicated by title
     due_at = database_now() + SUMMARY_DEADLINE
-    items = [{"text": "Send the summary: what happened, what was done, what follows and by when.", "due_at": due_at}]
+    items = [
+        {
+            "text": "Send an incident summary: what happened, actions taken, and next steps with due dates.",
+            "due_at": due_at,
+        }
+    ]
     for loss in list_data_losses(incident)[:5]:
-        items.append({"text": f"Tell those affected what was lost: {loss}"[:500], "due_at": due_at})
-    lifecycle.create_checklist(incident, None, "What those outside are owed", items, by=SYSTEM)
+        items.append({"text": f"Notify affected users of data loss: {loss}"[:500], "due_at": due_at})
+    lifecycle.create_checklist(incident, None, "External follow-ups", items, by=SYSTEM)
 
 
 def _get_resolver(incident: Incident) -> Person | System:

@@ -53,8 +53,8 @@ def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> Public
         return decision
     if incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists():
         raise ApplicationError(
-            f"The public status page shows {incident.reference} already. Nothing was changed. Post a public update "
-            "instead."
+            f"{incident.reference} is already on the public status page. Nothing was changed. Post a public "
+            "update instead."
         )
     decision = PublicSilence.objects.create(
         organisation_id=incident.organisation_id, incident=incident, person_id=by.pk, reason=reason

@@ -22,7 +22,7 @@ from apps.communications.models import ChatAccount
 class ConfirmOwnershipForm(forms.Form):
     """Confirmation of ownership, required if the chat profile's email does not match the person's."""
 
-    mine = forms.BooleanField(label="I pressed the button in the chat myself")
+    mine = forms.BooleanField(label="I confirm that this is my chat account")
 
 
 @require_http_methods(["GET", "POST"])
@@ -35,7 +35,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
     form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
     if request.method == "POST" and (email_matches or form.is_valid()):
         chat_account = accounts.link_account(token, by=request.person)
-        messages.success(request, f"What {chat_account.name} presses in {chat_account.place} counts as yours now.")
+        messages.success(request, f"{chat_account.place} account {chat_account.name} is now linked to your profile.")
         return redirect(f"{reverse('accounts:profile')}#chat-accounts")
     context: dict[str, Any] = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "communications/link_chat.html", context, status=422 if form.errors else 200)
@@ -45,7 +45,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
 def unlink_chat_account(request: Request, pk: UUID) -> HttpResponse:
     """Unlink one of the user's chat accounts. Administrators can unlink any."""
     chat_account = accounts.unlink_account(get_or_404(ChatAccount, request, pk=pk), by=request.person)
-    messages.info(request, f"What {chat_account.name} presses counts as nobody's any more.")
+    messages.info(request, f"Chat account {chat_account.name} unlinked.")
     is_own = chat_account.person_id == request.person.pk
     page_url = reverse("accounts:profile") if is_own else reverse("accounts:person", args=[chat_account.person_id])
     return redirect(f"{page_url}#chat-accounts")

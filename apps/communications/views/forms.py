@@ -26,36 +26,36 @@ from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Visibility
 
 AUDIENCE_CHOICES = (
-    (Visibility.STAKEHOLDER, "Stakeholders: stakeholder page"),
-    (Visibility.PUBLIC, "Public: public status page"),
-    (Visibility.INTERNAL, "Team: timeline only"),
+    (Visibility.STAKEHOLDER, "Stakeholders (stakeholder page)"),
+    (Visibility.PUBLIC, "Public (status page)"),
+    (Visibility.INTERNAL, "Team (timeline only)"),
 )
 
 
 NEXT_UPDATE_CHOICES = (
-    ("15", "in 15 minutes"),
-    ("5", "in 5 minutes"),
-    ("30", "in 30 minutes"),
-    ("60", "in an hour"),
-    ("", "none"),
+    ("15", "In 15 minutes"),
+    ("5", "In 5 minutes"),
+    ("30", "In 30 minutes"),
+    ("60", "In 1 hour"),
+    ("", "Not scheduled"),
 )
 
 
-LINK_EXPIRY_CHOICES = (("24", "for a day"), ("168", "for a week"), ("1", "for an hour"), ("", "until it is revoked"))
+LINK_EXPIRY_CHOICES = (("24", "In 1 day"), ("168", "In 7 days"), ("1", "In 1 hour"), ("", "Never"))
 
 
 class LinkForm(forms.Form):
     """A share link's audience and lifetime."""
 
     audience = forms.ChoiceField(
-        label="For whom",
+        label="Audience",
         choices=(
-            (Visibility.STAKEHOLDER, "Stakeholders – everything you tell outside the team"),
-            (Visibility.PUBLIC, "Everybody – only what you tell everybody"),
+            (Visibility.STAKEHOLDER, "Stakeholders (stakeholder and public updates)"),
+            (Visibility.PUBLIC, "Public (public updates only)"),
         ),
     )
     hours = forms.TypedChoiceField(
-        label="It works", required=False, choices=LINK_EXPIRY_CHOICES, initial="168", coerce=int, empty_value=None
+        label="Expires", required=False, choices=LINK_EXPIRY_CHOICES, initial="168", coerce=int, empty_value=None
     )
 
     def get_link_kwargs(self) -> dict[str, Any]:
@@ -68,22 +68,24 @@ class LinkForm(forms.Form):
 class RouteForm(forms.Form):
     """A notification route: recipients, audience, connection and filters."""
 
-    name = forms.CharField(label="Who they are", max_length=120, help_text="For example: agencies.")
+    name = forms.CharField(label="Name", max_length=120, help_text="For example, Agencies.")
     audience = forms.ChoiceField(
-        label="They hear",
+        label="Updates to send",
         choices=(
-            (Visibility.STAKEHOLDER, "what is told to stakeholders and to everybody"),
-            (Visibility.PUBLIC, "only what is told to everybody"),
-            (Visibility.INTERNAL, "everything, also what is told to the team"),
+            (Visibility.STAKEHOLDER, "Stakeholder and public updates"),
+            (Visibility.PUBLIC, "Public updates only"),
+            (Visibility.INTERNAL, "All updates, including internal"),
         ),
     )
-    connection = forms.ModelChoiceField(label="By", queryset=Connection.objects.none(), empty_label=None)
-    recipients = ListField(label="Addresses", required=False, help_text="For mails: one a line.")
-    moment = forms.ChoiceField(label="When", choices=RouteTiming.choices)
-    only_visible = forms.BooleanField(label="Only about incidents that customers see", required=False)
-    service = PickerField(label="Only about", required=False, empty="every service")
+    connection = forms.ModelChoiceField(label="Connection", queryset=Connection.objects.none(), empty_label=None)
+    recipients = ListField(
+        label="Recipients", required=False, help_text="Email connections only. Enter one email address per line."
+    )
+    moment = forms.ChoiceField(label="Timing", choices=RouteTiming.choices)
+    only_visible = forms.BooleanField(label="Customer-visible incidents only", required=False)
+    service = PickerField(label="Service", required=False, empty="All services")
     client = forms.ModelChoiceField(
-        label="Only when it touches", queryset=Client.objects.none(), required=False, empty_label="anybody"
+        label="Affected client", queryset=Client.objects.none(), required=False, empty_label="Any client"
     )
 
     def __init__(self, data: Any, *, person: Person) -> None:
@@ -113,23 +115,23 @@ class RouteForm(forms.Form):
 class ChannelMentionForm(forms.Form):
     """The severities at which a new incident mentions the whole chat channel."""
 
-    everybody = CheckboxListField("Call everybody in the channel", Severity.choices, "None ticked: never.")
-    present = CheckboxListField("Call who is there just now", Severity.choices, "None ticked: never.")
+    everybody = CheckboxListField("Mention @channel (all members)", Severity.choices, "Leave all unchecked to disable.")
+    present = CheckboxListField("Mention @here (active members)", Severity.choices, "Leave all unchecked to disable.")
 
 
 class StatusPageForm(forms.Form):
     """Status page settings: whether it is public, and the component name of each environment."""
 
-    open = forms.BooleanField(label="Everybody may read it", required=False)
+    open = forms.BooleanField(label="Make the status page public", required=False)
     words = forms.CharField(
-        label="Words at its top", required=False, max_length=1000, widget=forms.Textarea(attrs={"rows": 2})
+        label="Introduction", required=False, max_length=1000, widget=forms.Textarea(attrs={"rows": 2})
     )
 
     mail = forms.ModelChoiceField(
-        label="Send emails to subscribers by",
+        label="Email connection for subscribers",
         queryset=Connection.objects.none(),
         required=False,
-        empty_label="nobody: people cannot subscribe",
+        empty_label="None (subscriptions disabled)",
     )
 
     def __init__(
@@ -149,7 +151,7 @@ class StatusPageForm(forms.Form):
                 required=False,
                 max_length=120,
                 initial=names.get(environment.pk, "" if names or page.pk is None else environment.service.name),
-                help_text="What everybody calls it. Empty: it does not stand on the page.",
+                help_text="Public component name. Leave blank to hide this environment.",
             )
 
     def get_page_kwargs(self, order: Iterable[Environment]) -> dict[str, Any]:
@@ -170,15 +172,15 @@ class StatusPageForm(forms.Form):
 class UpdateForm(forms.Form):
     """A status update: text, audience, phase and time of the next update."""
 
-    audience = forms.ChoiceField(label="For whom", choices=AUDIENCE_CHOICES)
+    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
     text = forms.CharField(
-        label="What to tell them",
+        label="Message",
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 4}),
-        help_text="At most three sentences. What they feel, what you do, what they need to do.",
+        help_text="In up to three sentences, describe the impact, your response and any action users need to take.",
     )
     phase = forms.ChoiceField(
-        label="Phase", required=False, choices=[("", "as the incident stands"), *IncidentState.choices]
+        label="Phase", required=False, choices=[("", "Current incident state"), *IncidentState.choices]
     )
     next_update_minutes = forms.TypedChoiceField(
         label="Next update", required=False, choices=NEXT_UPDATE_CHOICES, initial="15", coerce=int, empty_value=None
@@ -187,7 +189,7 @@ class UpdateForm(forms.Form):
         label="Chat channel",
         required=False,
         max_length=80,
-        help_text="Only for the team: it is posted there too. Empty: timeline only.",
+        help_text="Team updates only. Leave blank to post only to the timeline.",
     )
 
 
@@ -195,10 +197,10 @@ class CorrectionForm(forms.Form):
     """The corrected text of an update."""
 
     text = forms.CharField(
-        label="What it should say",
+        label="Message",
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 4}),
-        help_text="Pages show this with “edited”. Emails and messages that were sent stay as they are.",
+        help_text="The update will be marked as edited. Emails that were already sent are not changed.",
     )
 
 
@@ -206,7 +208,10 @@ class ComponentSelectionForm(forms.Form):
     """The components that a subscriber follows. The field is omitted for a single component or incident."""
 
     parts = forms.MultipleChoiceField(
-        label="About", required=False, widget=forms.CheckboxSelectMultiple, help_text="None chosen means all of them."
+        label="Components",
+        required=False,
+        widget=forms.CheckboxSelectMultiple,
+        help_text="Leave all unchecked to subscribe to every component.",
     )
 
     def __init__(self, data: Any, *, components: Sequence[Component], selected_ids: Sequence[UUID] = ()) -> None:
@@ -226,6 +231,6 @@ class SubscribeForm(ComponentSelectionForm):
     """A subscriber's email address and component selection."""
 
     address = forms.CharField(
-        label="Mail address", max_length=254, widget=forms.EmailInput(attrs={"autocomplete": "email"})
+        label="Email address", max_length=254, widget=forms.EmailInput(attrs={"autocomplete": "email"})
     )
     field_order = ("address", "parts")

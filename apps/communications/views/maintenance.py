@@ -42,7 +42,9 @@ def maintenance_list(request: Request) -> HttpResponse:
         )
     ):
         return _redirect_after_save(
-            request, outcome, "Announced. It is on the public status page, and subscribers are mailed."
+            request,
+            outcome,
+            "Maintenance scheduled and published on the status page. Subscribers will be notified by email.",
         )
     now = timezone.now()
     context: dict[str, Any] = {
@@ -65,7 +67,7 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
         )
     ):
         return _redirect_after_save(
-            request, outcome, "Changed. The public status page shows it, and subscribers are mailed."
+            request, outcome, "Maintenance updated on the status page. Subscribers will be notified by email."
         )
     context = {"form": form, "maintenance": maintenance, "stage": maintenance.stage(timezone.now())}
     return render(request, "communications/edit_maintenance.html", context, status=422 if form.errors else 200)
@@ -75,7 +77,9 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
 def cancel_maintenance(request: Request, pk: UUID) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     lifecycle.cancel(get_or_404(Maintenance, request, pk=pk), by=request.person)
-    messages.success(request, "Cancelled. The public status page says so, and subscribers are mailed.")
+    messages.success(
+        request, "Maintenance marked as cancelled on the status page. Subscribers will be notified by email."
+    )
     return redirect("communications:maintenance")
 
 
@@ -90,7 +94,7 @@ def _submit_form(form: MaintenanceForm, action: Any) -> Any:
 
 def _redirect_after_save(request: Request, outcome: Maintenance | Question, success_message: str) -> HttpResponse:
     if isinstance(outcome, Question):
-        messages.info(request, "Nothing was published yet: others must approve these words first.")
+        messages.info(request, "Approval requested. The announcement will be published once it is approved.")
         return redirect(outcome.url)
     messages.success(request, success_message)
     return redirect("communications:maintenance")

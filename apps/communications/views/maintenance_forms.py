@@ -22,16 +22,18 @@ class MaintenanceForm(forms.Form):
     """A maintenance announcement: title, text, schedule and affected components."""
 
     title = forms.CharField(
-        label="Title", max_length=200, help_text="Customers read it. For example: database upgrade."
+        label="Title", max_length=200, help_text="Visible to customers. For example, Database upgrade."
     )
     text = forms.CharField(
-        label="What customers notice", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
+        label="Customer impact", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
     )
-    starts_at = LocalDateTimeField(label="From", ahead=True)
+    starts_at = LocalDateTimeField(label="Start time", ahead=True)
     ends_at = LocalDateTimeField(
-        label="Until", ahead=True, help_text="Both in your time zone. The status page names its own."
+        label="End time",
+        ahead=True,
+        help_text="Enter times in your own time zone. The status page shows the organisation's time zone.",
     )
-    parts = forms.MultipleChoiceField(label="Affected", widget=forms.CheckboxSelectMultiple)
+    parts = forms.MultipleChoiceField(label="Affected components", widget=forms.CheckboxSelectMultiple)
 
     def __init__(
         self,
@@ -60,6 +62,7 @@ class MaintenanceForm(forms.Form):
 def _get_initial(
     components: Sequence[Component], maintenance: Maintenance | None, window: ReleaseWindow | None
 ) -> dict[str, Any]:
+    """Return initial values from the maintenance being edited or the release window, or default to tomorrow."""
     if maintenance:
         selected_ids = [str(component_id) for component_id in maintenance.parts.values_list("component_id", flat=True)]
         current_values = {name: getattr(maintenance, name) for name in ("title", "text", "starts_at", "ends_at")}

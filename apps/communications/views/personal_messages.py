@@ -29,11 +29,11 @@ from apps.communications.people import messages as personal_notices
 from apps.timeline.exceptions import InvalidInputError
 
 CHANNEL_CHOICES = [
-    (PersonalChannel.MAIL.value, "Mail"),
-    (PersonalChannel.PHONE.value, "Notifications on my devices"),
-    (PersonalChannel.CHAT.value, "Direct messages in the chat"),
-    (PersonalChannel.TEXT.value, "Texts, when a vote is missing for a P0 or P1"),
-    (PersonalChannel.CALL.value, "Calls, when a vote is missing for a P0 or P1"),
+    (PersonalChannel.MAIL.value, "Email"),
+    (PersonalChannel.PHONE.value, "Push notifications"),
+    (PersonalChannel.CHAT.value, "Chat direct messages"),
+    (PersonalChannel.TEXT.value, "SMS (overdue P0 and P1 approvals)"),
+    (PersonalChannel.CALL.value, "Phone calls (overdue P0 and P1 approvals)"),
 ]
 
 
@@ -41,20 +41,20 @@ class NotificationSettingsForm(forms.Form):
     """A person's notification channels, phone number and quiet hours."""
 
     ways = forms.MultipleChoiceField(
-        label="Tell me by", choices=CHANNEL_CHOICES, required=False, widget=forms.CheckboxSelectMultiple
+        label="Notification channels", choices=CHANNEL_CHOICES, required=False, widget=forms.CheckboxSelectMultiple
     )
     phone = forms.CharField(
-        label="Phone",
+        label="Phone number",
         max_length=40,
         required=False,
-        help_text="For texts and calls, with its country, such as +49 170 1234567.",
+        help_text="Used for SMS and calls. Include the country code, such as +49 170 1234567.",
         widget=forms.TextInput({"type": "tel", "autocomplete": "tel"}),
     )
     quiet_from = forms.TimeField(
-        label="Quiet from", required=False, widget=forms.TimeInput({"type": "time"}, format="%H:%M")
+        label="Quiet hours start", required=False, widget=forms.TimeInput({"type": "time"}, format="%H:%M")
     )
     quiet_until = forms.TimeField(
-        label="Quiet until", required=False, widget=forms.TimeInput({"type": "time"}, format="%H:%M")
+        label="Quiet hours end", required=False, widget=forms.TimeInput({"type": "time"}, format="%H:%M")
     )
 
 
@@ -79,7 +79,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
         except InvalidInputError as error:
             form.add_error(error.extra.get("field"), error.message)
         else:
-            messages.success(request, "Saved. It counts from now on.")
+            messages.success(request, "Notification settings saved.")
             return redirect("communications:ways")
     return _render_settings(request, form, status=422)
 
@@ -92,7 +92,7 @@ def register_device(request: Request) -> HttpResponse:
         field_name: request.POST.get(field_name, "") for field_name in ("endpoint", "public_key", "secret")
     }
     device = devices.register(request.person, name=browser_name, **push_subscription)
-    messages.success(request, f"{device.name} shows you notifications from now on. Try it.")
+    messages.success(request, f"Push notifications enabled on {device.name}. Send a test notification to verify.")
     return redirect("communications:ways")
 
 
@@ -101,7 +101,7 @@ def remove_device(request: Request, pk: UUID) -> HttpResponse:
     """Stop push notifications on one of the user's devices."""
     device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
     devices.deactivate(device, by=request.person)
-    messages.info(request, f"{device.name} shows you no more notifications.")
+    messages.info(request, f"Push notifications disabled on {device.name}.")
     return redirect("communications:ways")
 
 
@@ -109,10 +109,12 @@ def remove_device(request: Request, pk: UUID) -> HttpResponse:
 def send_test(request: Request) -> HttpResponse:
     """Send the user a test notification on all their channels."""
     if channel_names := send_test_notification(request.person):
-        messages.info(request, f"A trial is on its way: {channel_names}. Its state stands below.")
+        messages.info(request, f"Test notification queued for {channel_names}. See the delivery status below.")
     else:
         messages.error(
-            request, "Nothing was sent: there is no way to you yet. Switch on notifications, or ask for mail."
+            request,
+            "No test was sent because you have no notification channels. Enable push notifications or ask an "
+            "administrator to set up email.",
         )
     return redirect("communications:ways")
 

@@ -110,6 +110,7 @@ def edit_page(request: Request) -> HttpResponse:
         singular="environment",
         plural="environments",
     )
+    # The list is searchable, so a POST covers only the environments whose fields were submitted.
     form_environments = (
         [environment for environment in environments if f"name_{environment.pk}" in request.POST]
         if request.POST
@@ -118,7 +119,12 @@ def edit_page(request: Request) -> HttpResponse:
     form = StatusPageForm(request.POST or None, page=page, environments=form_environments, names=component_names)
     if form.is_valid():
         saved_page = public.configure(request.organisation, by=request.person, **form.get_page_kwargs(environments))
-        messages.success(request, "Everybody can read the page now." if saved_page.open else "The page is closed.")
+        messages.success(
+            request,
+            "Settings saved. The status page is public."
+            if saved_page.open
+            else "Settings saved. The status page is not public.",
+        )
         return redirect("communications:edit_public")
     slug = request.organisation.slug
     context: dict[str, Any] = {

@@ -43,7 +43,7 @@ def route_list(request: Request) -> HttpResponse:
         except ApplicationError as error:
             form.add_error(form.get_error_field(error), error.message)
         else:
-            messages.success(request, "From the next update on, they hear it.")
+            messages.success(request, "Notification rule created. It takes effect with the next update.")
             return redirect("communications:routes")
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
     mention_policy = outbox.get_mention_policy(request.organisation.pk)
@@ -66,8 +66,8 @@ def route_list(request: Request) -> HttpResponse:
             request,
             active_routes.select_related("connection", "service", "client"),
             search_fields=ROUTE_SEARCH_FIELDS,
-            singular="route",
-            plural="routes",
+            singular="notification rule",
+            plural="notification rules",
         ),
     }
     return render(request, "communications/routes.html", context, status=422 if form.errors else 200)
@@ -83,9 +83,9 @@ def save_mention_policy(request: Request) -> HttpResponse:
     """Set the severities at which whole channels are mentioned."""
     form = ChannelMentionForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Tick severities of the list only. Nothing was changed.")
+        raise InvalidInputError("Select severities from the list. Nothing was changed.")
     outbox.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
-    messages.success(request, "From the next incident on.")
+    messages.success(request, "Mention settings saved. They apply to new incidents.")
     return redirect("communications:routes")
 
 
@@ -95,11 +95,9 @@ def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
     chat = get_or_404(Connection, request, pk=pk)
     lines = [line.split(maxsplit=1) for line in request.POST.get("groups", "").splitlines() if line.strip()]
     if any(len(line) != 2 for line in lines):
-        raise InvalidInputError(
-            "Write a role and the id of its group on each line. Nothing was changed.", field="groups"
-        )
+        raise InvalidInputError("Enter one role and one group ID per line. Nothing was changed.", field="groups")
     role_mentions.set_groups(chat, by=request.person, groups={role.lstrip("@"): group for role, group in lines})
-    messages.success(request, "Saved. It counts from the next update to the team on.")
+    messages.success(request, "Chat groups saved. They take effect with the next internal update.")
     return redirect("communications:routes")
 
 
@@ -107,7 +105,7 @@ def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
 def retire_route(request: Request, pk: UUID) -> HttpResponse:
     """Stop automatic notifications on a route."""
     notification_routes.retire_route(get_or_404(Route, request, pk=pk), by=request.person)
-    messages.success(request, "Notifications stopped.")
+    messages.success(request, "Notification rule deleted.")
     return redirect("communications:routes")
 
 
@@ -160,7 +158,8 @@ def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
         messages.error(request, error.message)
     else:
         messages.success(
-            request, f"What is told from now on goes to {external_incident.reference} in {connection.name} too."
+            request,
+            f"Linked {connection.name} incident {external_incident.reference}. Future updates will also be sent there.",
         )
     return redirect("communications:sent", pk)
 
@@ -171,5 +170,5 @@ def send_to_route(request: Request, pk: UUID, update_id: UUID, route: UUID) -> H
     incident = get_internal_incident(request, pk)
     update = get_or_404(Update.objects.filter(incident=incident).select_related("incident"), request, pk=update_id)
     notification_routes.send_manually(update, get_or_404(Route, request, pk=route), by=request.person)
-    messages.success(request, "It is on its way.")
+    messages.success(request, "Update queued for delivery.")
     return redirect("communications:sent", pk)

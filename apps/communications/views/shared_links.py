@@ -87,7 +87,9 @@ def link_list(request: Request, pk: UUID) -> HttpResponse:
         except InvalidInputError as error:
             form.add_error(None, error.message)
         else:
-            messages.success(request, "The link is ready. Everybody with it can read the status page until it expires.")
+            messages.success(
+                request, "Share link created. Anyone with the link can view the status page until it expires."
+            )
             return redirect("communications:links", incident.pk)
     rows = [{"link": link, "url": shared_links.get_url(link)} for link in incident.links.select_related("author")[::-1]]
     context: dict[str, Any] = {
@@ -104,9 +106,9 @@ def revoke_link(request: Request, pk: UUID, link_id: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     link = Link.objects.filter(incident=incident, pk=link_id).first()
     if link is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Share link not found.")
     shared_links.revoke(link, by=request.person)
-    messages.success(request, "The link leads nowhere any more.")
+    messages.success(request, "Share link revoked.")
     return redirect("communications:links", incident.pk)
 
 

@@ -33,8 +33,8 @@ def subscriber_list(request: Request) -> HttpResponse:
         request,
         all_subscriptions.order_by("address", "pk"),
         search_fields=("address",),
-        singular="address",
-        plural="addresses",
+        singular="subscriber",
+        plural="subscribers",
     )
     context: dict[str, Any] = {
         "rows": matches.with_rows(
@@ -54,7 +54,7 @@ def subscriber_list(request: Request) -> HttpResponse:
 def erase_subscriber(request: Request, pk: UUID) -> HttpResponse:
     """Delete an email address and all its subscriptions."""
     subscriptions.erase(get_or_404(Subscription, request, pk=pk), by=request.person)
-    messages.success(request, "The address was erased. It is not mailed any more.")
+    messages.success(request, "Subscriber deleted. No further emails will be sent to this address.")
     return redirect("communications:subscribers")
 
 

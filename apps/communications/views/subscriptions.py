@@ -33,9 +33,8 @@ def subscribe(request: HttpRequest, slug: str) -> HttpResponse:
     )
     incidents_by_id = {str(incident.pk): incident for incident in announced}
     if incident_id and incident_id not in incidents_by_id:
-        raise NotFoundError(
-            "It is over, or does not stand on this page.", says="It is over, or does not stand on this page."
-        )
+        message = "This incident has been resolved or is not on this status page."
+        raise NotFoundError(message, says=message)
     return _handle_subscribe_form(request, page.organisation, incident=incidents_by_id.get(incident_id or ""))
 
 

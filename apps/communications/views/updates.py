@@ -48,7 +48,7 @@ def follow_incident(request: Request, pk: UUID) -> HttpResponse:
     """Subscribe the user to the incident's stakeholder updates by email."""
     incident = get_incident_or_404(request, pk)
     subscriptions.follow_incident(incident, by=request.person)
-    messages.success(request, f"Every update goes to {request.person.email} as well.")
+    messages.success(request, f"Subscribed. Updates will be sent to {request.person.email}.")
     return redirect(incident.status_url)
 
 
@@ -84,9 +84,9 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
             add_form_error(form, error)
         else:
             if isinstance(outcome, Question):
-                messages.info(request, "Not published yet: others must approve this update first.")
+                messages.info(request, "Approval requested. The update will be published once it is approved.")
                 return redirect("communications:waiting", incident.pk)
-            messages.success(request, "It was told.")
+            messages.success(request, "Update posted.")
             return redirect(incident)
     context = {
         "form": form,
@@ -107,7 +107,7 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     may_post_update(request.person, incident).raise_if_denied()
     update = incident.updates.filter(pk=update_id).first()
     if update is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Update not found.")
     form = CorrectionForm(request.POST or None, initial={"text": update.text})
     if form.is_valid():
         try:
@@ -116,9 +116,9 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
             form.add_error("text", error.message)
         else:
             if isinstance(outcome, Question):
-                messages.info(request, "Nothing was changed yet: others must approve the new words first.")
+                messages.info(request, "Approval requested. The edit will be published once it is approved.")
                 return redirect("communications:waiting", incident.pk)
-            messages.success(request, "Corrected. Nobody was mailed again.")
+            messages.success(request, "Update saved. No new emails were sent.")
             return redirect(incident)
     context = {"form": form, "incident": incident, "update": update, "strip": build_header_context(incident)}
     return render(request, "communications/edit_update.html", context, status=422 if form.errors else 200)
@@ -129,7 +129,7 @@ def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
     """Record the decision not to publish the incident."""
     incident = get_internal_incident(request, pk)
     unannounced_incidents.mark_not_public(incident, by=request.person, reason=request.POST.get("reason", ""))
-    messages.success(request, "Kept from the public. You can still post a public update later.")
+    messages.success(request, "Incident marked as not public. You can still post a public update later.")
     return redirect(incident)
 
 
@@ -151,9 +151,9 @@ def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse
     incident = get_internal_incident(request, pk)
     pending_update = WaitingUpdate.objects.filter(incident=incident, pk=update_id).first()
     if pending_update is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Pending update not found.")
     approval.withdraw(pending_update, by=request.person)
-    messages.success(request, "Withdrawn. Nothing was published.")
+    messages.success(request, "Update withdrawn. Nothing was published.")
     return redirect("communications:waiting", incident.pk)
 
 
@@ -164,12 +164,14 @@ def _get_update_kwargs(form: UpdateForm) -> dict[str, Any]:
 def _get_selected_template(
     request: Request, incident: Incident, templates: list[MessageTemplate]
 ) -> MessageTemplate | None:
+    """Return the template named in `?template=`, rendered with live metrics. Applies only to GET requests."""
     name = request.GET.get("template", "")
     is_selected = request.method == "GET" and any(template.name == name for template in templates)
     return render_template(incident, name) if is_selected else None
 
 
 def _get_initial(request: Request, template: MessageTemplate | None) -> dict[str, Any]:
+    """Return the form's initial values from the template, or only the audience from the query string."""
     if template is None:
         return {"audience": request.GET.get("audience", "")}
     cadence = str(template.cadence_minutes or "")

@@ -1,4 +1,4 @@
-"""API for revising an incident: its severity, lead and cause, and reopening it."""
+"""API for revising an incident: its severity, commander and cause, and reopening it."""
 
 from __future__ import annotations
 
@@ -22,19 +22,21 @@ class Judgement(rest_api.Body):
 
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     reason: str = ""
-    judged_with: list[str] = Field(default_factory=list, max_length=20, description="Ids of who judged it with you")
+    judged_with: list[str] = Field(
+        default_factory=list, max_length=20, description="IDs of the users who assessed the severity with you"
+    )
 
 
 class Command(rest_api.Body):
-    """The new incident lead."""
+    """The new incident commander."""
 
-    commander: str | None = Field(None, description="The id of a person; without it that of the token")
+    commander: str | None = Field(None, description="User ID. Defaults to the token's owner")
 
 
 class Cause(rest_api.Body):
     """The release that caused the incident, and why it is suspected."""
 
-    suspect: str | None = Field(None, description="The id of a deployment; null: the cause is known, and is no release")
+    suspect: str | None = Field(None, description="Deployment ID, or null if the cause is not a release")
     reason: str = ""
 
 
@@ -44,7 +46,7 @@ class Reopening(rest_api.Body):
     reason: str
 
 
-@router.post("/incidents/{id}/severity", response=dict, summary="Change the severity")
+@router.post("/incidents/{id}/severity", response=dict, summary="Change incident severity")
 @rest_api.idempotent
 def create_severity(request: Request, id: str, body: Judgement) -> dict[str, Any]:
     """Also allowed after the incident is resolved; the metrics reflect the change."""
@@ -55,7 +57,7 @@ def create_severity(request: Request, id: str, body: Judgement) -> dict[str, Any
     return _reload_and_serialize(request, lifecycle.change_severity(incident, by=request.actor, **fields))
 
 
-@router.post("/incidents/{id}/command", response=dict, summary="Say who leads")
+@router.post("/incidents/{id}/command", response=dict, summary="Assign the incident commander")
 @rest_api.idempotent
 def create_command(request: Request, id: str, body: Command | None = None) -> dict[str, Any]:
     """Also allowed after the incident is resolved."""
@@ -69,7 +71,7 @@ def create_command(request: Request, id: str, body: Command | None = None) -> di
     return _reload_and_serialize(request, lifecycle.assign_command(incident, by=request.actor, commander=commander))
 
 
-@router.post("/incidents/{id}/cause", response=dict, summary="Name the cause")
+@router.post("/incidents/{id}/cause", response=dict, summary="Identify the cause")
 @rest_api.idempotent
 def create_cause(request: Request, id: str, body: Cause) -> dict[str, Any]:
     """The suspect can be changed later, even after the incident is resolved."""
@@ -84,7 +86,7 @@ def create_cause(request: Request, id: str, body: Cause) -> dict[str, Any]:
 @router.post("/incidents/{id}/reopening", response=dict, summary="Reopen a resolved incident")
 @rest_api.idempotent
 def create_reopening(request: Request, id: str, body: Reopening) -> dict[str, Any]:
-    """It continues as the same incident and is counted once. Returns 409 if it is already open."""
+    """The incident keeps its ID and is counted once in metrics. Returns 409 if the incident is already open."""
     return _reload_and_serialize(
         request, lifecycle.reopen(_get_incident_for_write(request, id), by=request.actor, reason=body.reason)
     )

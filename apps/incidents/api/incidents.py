@@ -30,26 +30,34 @@ router = Router(tags=["incidents"])
 class NewIncident(rest_api.Body):
     """A new incident. Only the title, severity, service and environment are required."""
 
-    title: str = Field(description="What is broken, in a few words. Stakeholders read it.")
+    title: str = Field(description="Short description of the problem. Visible to stakeholders.")
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
-    service: str = Field(description="The service's slug")
-    environment: str = Field(description="The environment's name")
-    summary: str = Field("", description="For those who work on it; stakeholders never read it.")
+    service: str = Field(description="Service slug")
+    environment: str = Field(description="Environment name")
+    summary: str = Field("", description="Internal details for responders. Never shown to stakeholders.")
     started_at: rest_api.Timestamp | None = None
     externally_visible: bool = False
     affected_users_percent: float | None = None
-    privacy_at_risk: bool = Field(False, description="Or compliance: rules may ask others as well then.")
-    parts: list[str] = Field(default_factory=list, max_length=50, description="Names of parts of the service.")
-    clients: list[str] = Field(default_factory=list, max_length=1000, description="Names of GET /clients.")
+    privacy_at_risk: bool = Field(
+        False, description="Whether personal data or compliance is at risk. May require additional approvers."
+    )
+    parts: list[str] = Field(
+        default_factory=list, max_length=50, description="Names of the affected service components."
+    )
+    clients: list[str] = Field(
+        default_factory=list, max_length=1000, description="Names of the affected clients, from GET /clients."
+    )
 
 
 class Correction(rest_api.Body):
     """The fields to correct. Omitted fields are unchanged."""
 
-    title: str = Field("", description="Stakeholders read it; later mails have it as their subject.")
+    title: str = Field("", description="Visible to stakeholders and used as the subject of future emails.")
     summary: str = ""
-    started_at: rest_api.Timestamp | None = Field(None, description="When it began, not when somebody noticed")
-    affected_users_percent: float | None = Field(None, description="null where nobody knows")
+    started_at: rest_api.Timestamp | None = Field(
+        None, description="When the impact started, rather than when it was detected"
+    )
+    affected_users_percent: float | None = Field(None, description="Percentage of users affected, or null if unknown")
     externally_visible: bool = False
 
 
@@ -58,7 +66,7 @@ class Resolution(rest_api.Body):
 
     note: str = ""
     anyway: bool = Field(
-        default=False, description="Resolve it although a limit is broken, after a 409 `limit_broken`."
+        default=False, description="Resolve even if a threshold is exceeded (overrides 409 `limit_broken`)."
     )
 
 
@@ -81,16 +89,16 @@ class Incidents(rest_api.Listing):
     state: Annotated[str, rest_api.OneOf(("active", *IncidentState), filter=True)] | None = None
     severity: Annotated[str, rest_api.OneOf(Severity, filter=True)] | None = None
     service: str | None = None
-    q: str | None = Field(None, description="Words of the title or summary.")
+    q: str | None = Field(None, description="Search the title and summary.")
 
 
 class Pages(rest_api.Listing):
     """Pagination by sequence number, oldest first. `after` is the `seq` of the last event you received."""
 
 
-@router.get("/incidents", response=dict, summary="List incidents, newest first")
+@router.get("/incidents", response=dict, summary="List incidents")
 def list_incidents(request: Request, listing: Query[Incidents]) -> dict[str, Any]:
-    """Filters are combined with AND. A filter that matches nothing returns an empty list."""
+    """Newest first. Filters are combined with AND. A filter that matches nothing returns an empty list."""
     internal = get_internal_visibility(request.actor).unrestricted
     incidents = Incident.objects.filter(organisation=request.organisation).for_list()
     severity = parse_severity_filter(request.organisation.pk, listing.severity)
@@ -106,7 +114,7 @@ def list_incidents(request: Request, listing: Query[Incidents]) -> dict[str, Any
 @router.post("/incidents", response={201: dict}, summary="Declare an incident")
 @rest_api.idempotent
 def create_incident(request: Request, body: NewIncident) -> Status:
-    """The token's owner is the incident lead until another person takes command."""
+    """The token's owner is the incident commander until another user takes command."""
     rest_api.require_scope(request, rest_api.WRITE)
     service = rest_api.resolve_reference(Service, request, "service", slug=body.service)
     environment = rest_api.resolve_reference(service.environments.all(), request, "environment", name=body.environment)
@@ -121,14 +129,14 @@ def create_incident(request: Request, body: NewIncident) -> Status:
     return Status(201, as_json(incident, can_see_internal(request.actor, incident), include_suspects=True))
 
 
-@router.get("/incidents/{id}", response=dict, summary="One incident")
+@router.get("/incidents/{id}", response=dict, summary="Get an incident")
 def get_incident(request: Request, id: str) -> dict[str, Any]:
     """Returns the same 404 for an unknown id and for another organisation's incident."""
     incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
     return as_json(incident, can_see_internal(request.actor, incident), include_suspects=True)
 
 
-@router.patch("/incidents/{id}", response=dict, summary="Correct what is said of an incident")
+@router.patch("/incidents/{id}", response=dict, summary="Update an incident")
 def correct_incident(request: Request, id: str, body: Correction) -> dict[str, Any]:
     """Also allowed after the incident is resolved. The audit log keeps the original values, and no email is sent."""
     fields = body.model_dump(exclude_unset=True)
@@ -152,7 +160,7 @@ def create_resolution(request: Request, id: str, body: Resolution | None = None)
     return Status(201, _reload_and_serialize(request, incident))
 
 
-@router.post("/incidents/{id}/privacy", response={201: dict}, summary="Say whether personal data is at risk")
+@router.post("/incidents/{id}/privacy", response={201: dict}, summary="Set the privacy risk")
 @rest_api.idempotent
 def create_privacy_judgement(request: Request, id: str, body: PrivacyJudgement) -> Status:
     """Open approval requests that now require different approvers are withdrawn; submit them again."""
@@ -162,7 +170,7 @@ def create_privacy_judgement(request: Request, id: str, body: PrivacyJudgement) 
     return Status(201, _reload_and_serialize(request, incident))
 
 
-@router.get("/incidents/{id}/promises", response=dict, summary="Follow-up tasks, and what shows that they are done")
+@router.get("/incidents/{id}/promises", response=dict, summary="List follow-ups")
 def list_promises(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Open follow-ups first, then by due time. `kept_at` is null while a follow-up is open."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -196,9 +204,9 @@ def _serialize_follow_up(follow_up: FollowUp) -> dict[str, Any]:
     return {"what": follow_up.title, "owner": follow_up.owner, **timestamps, "proof": follow_up.evidence}
 
 
-@router.get("/incidents/{id}/timeline", response=dict, summary="What happened, oldest first")
+@router.get("/incidents/{id}/timeline", response=dict, summary="Get the incident timeline")
 def get_timeline(request: Request, id: str, listing: Query[Pages]) -> entries.EventPage:
-    """Callers without internal access receive only the events that are visible to stakeholders."""
+    """Oldest first. Callers without internal access receive only the events that are visible to stakeholders."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     events = streams.get_visible_events(incident.pk, streams.get_audience(request.actor, incident))
     return entries.paginate_events(
@@ -206,7 +214,7 @@ def get_timeline(request: Request, id: str, listing: Query[Pages]) -> entries.Ev
     )
 
 
-@router.get("/incidents/{id}/stream", summary="The timeline as server-sent events")
+@router.get("/incidents/{id}/stream", summary="Stream the incident timeline (server-sent events)")
 def get_stream(request: Request, id: str, after: int = 0) -> StreamingHttpResponse:
     """`id:` is the sequence number and `data:` is the item as single-line JSON.
 

@@ -24,10 +24,10 @@ class NewNote(rest_api.Body):
     """The text of a note, and optionally the time it refers to."""
 
     text: str
-    occurred_at: rest_api.Timestamp | None = Field(None, description="When it happened, if not now")
+    occurred_at: rest_api.Timestamp | None = Field(None, description="When the event occurred. Defaults to now")
 
 
-@router.get("/incidents/{id}/notes", response=dict, summary="Notes, as they read now")
+@router.get("/incidents/{id}/notes", response=dict, summary="List notes")
 def list_notes(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first. Earlier versions of corrected notes are in the timeline."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -36,7 +36,7 @@ def list_notes(request: Request, id: str, listing: Query[rest_api.Listing]) -> d
     return rest_api.paginate(request, incident_notes, order="created_at", render=as_json)
 
 
-@router.post("/incidents/{id}/notes", response={201: dict}, summary="Write a note")
+@router.post("/incidents/{id}/notes", response={201: dict}, summary="Add a note")
 @rest_api.idempotent
 def create_note(request: Request, id: str, body: NewNote) -> Status:
     """Notes are internal. With `occurred_at`, the note appears at that time in the timeline."""
@@ -46,7 +46,7 @@ def create_note(request: Request, id: str, body: NewNote) -> Status:
     return Status(201, as_json(notes.add_note(incident, by=rest_api.require_person(request), **fields)))
 
 
-@router.post("/notes/{id}/corrections", response={201: dict}, summary="Give one's own note other words")
+@router.post("/notes/{id}/corrections", response={201: dict}, summary="Edit your note")
 @rest_api.idempotent
 def create_correction(request: Request, id: str, body: NewNote) -> Status:
     """The audit log keeps the previous text."""
@@ -55,7 +55,7 @@ def create_correction(request: Request, id: str, body: NewNote) -> Status:
     return Status(201, as_json(notes.correct(note, by=rest_api.require_person(request), **body.model_dump())))
 
 
-@router.post("/notes/{id}/files", response={201: dict}, summary="Add files to one's own note")
+@router.post("/notes/{id}/files", response={201: dict}, summary="Attach files to your note")
 @rest_api.idempotent
 def create_files(request: Request, id: str, files: list[UploadedFile] = File([])) -> Status:  # noqa: B008 # ninja idiom
     """`multipart/form-data`: images, videos, text, office files and archives, up to 10 MB each.

@@ -26,9 +26,9 @@ router = Router(tags=["incidents"])
 class Meaning(rest_api.Body):
     """The organisation's definition of a severity."""
 
-    name: str = Field("", description="What you call it: Critical.")
+    name: str = Field("", description="Display name, such as Critical.")
     meaning: str = ""
-    respond_minutes: rest_api.Minutes | None = Field(None, description="How soon somebody has to answer.")
+    respond_minutes: rest_api.Minutes | None = Field(None, description="Target response time in minutes.")
 
 
 class Clients(rest_api.Body):
@@ -44,7 +44,7 @@ class Marks(rest_api.Body):
     clients: list[str] | None = Field(None, max_length=terms.MAX_CLIENTS)
 
 
-@router.get("/severities", response=dict, summary="What each severity means here")
+@router.get("/severities", response=dict, summary="List severity definitions")
 def list_severities(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """All four severities, most severe first."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -53,7 +53,7 @@ def list_severities(request: Request, listing: Query[rest_api.Listing]) -> dict[
     )
 
 
-@router.put("/severities/{severity}", response=dict, summary="Say what a severity means here")
+@router.put("/severities/{severity}", response=dict, summary="Update a severity definition")
 def define_severity(request: Request, severity: str, body: Meaning) -> dict[str, Any]:
     """The definition is shown wherever a severity is selected."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -63,14 +63,14 @@ def define_severity(request: Request, severity: str, body: Meaning) -> dict[str,
     )
 
 
-@router.get("/clients", response=dict, summary="Whom the organisation serves")
+@router.get("/clients", response=dict, summary="List clients")
 def list_clients(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Ordered by name."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     return rest_api.paginate_list(request, terms.list_clients(request.organisation.pk), render=_serialize_client)
 
 
-@router.put("/clients", response=dict, summary="Name whom the organisation serves")
+@router.put("/clients", response=dict, summary="Replace the client list")
 def name_clients(request: Request, body: Clients) -> dict[str, Any]:
     """Replaces the whole list. Removed clients remain on the incidents in which they were marked."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -78,15 +78,13 @@ def name_clients(request: Request, body: Clients) -> dict[str, Any]:
     return {"items": [_serialize_client(client) for client in clients], "next": None}
 
 
-@router.post(
-    "/clients/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Bring a list of clients"
-)
+@router.post("/clients/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Import clients")
 def bring_clients(request: Request, options: Query[import_api.Bringing]) -> dict[str, Any]:
     """Accepts a `name` column, or one name per line. Existing clients are kept."""
     return import_api.handle_import(request, CLIENT_IMPORT, options)
 
 
-@router.put("/incidents/{id}/affected", response=dict, summary="Mark what an incident touches")
+@router.put("/incidents/{id}/affected", response=dict, summary="Set affected components and clients")
 def set_affected(request: Request, id: str, body: Marks) -> dict[str, Any]:
     """Components are named on the status page; clients never are."""
     rest_api.require_scope(request, rest_api.WRITE)
