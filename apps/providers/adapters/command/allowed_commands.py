@@ -22,7 +22,8 @@ from apps.providers.adapters.command.tools import TOOLS, Tool
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
 COMMANDS_DISABLED_MESSAGE = (
-    "Commands are switched off in this installation. Its operator can allow some by a file that COMMANDS_FILE names."
+    "Commands are disabled on this installation. An operator can enable them by setting COMMANDS_FILE to an "
+    "allowlist file."
 )
 MAX_TIMEOUT_SECONDS = 3600.0
 MAX_ARGUMENT_LENGTH = 200
@@ -53,18 +54,19 @@ class Command:
         """Return argv with the placeholders filled in. Raises CommandNotAllowedError."""
         if mismatched := set(arguments) ^ set(self.patterns):
             raise CommandNotAllowedError(
-                f"“{self.name}” takes {sorted(self.patterns) or 'no arguments'}; look at {sorted(mismatched)}."
+                f"Missing or unexpected arguments for “{self.name}”: {sorted(mismatched)}. Expected "
+                f"{sorted(self.patterns) or 'no arguments'}."
             )
         for name, pattern in self.patterns.items():
             value = arguments[name]
             is_well_formed = isinstance(value, str) and len(value) <= MAX_ARGUMENT_LENGTH and value.isprintable()
             if not is_well_formed or value.startswith("-") or not re.fullmatch(pattern, value):
                 raise CommandNotAllowedError(
-                    f"“{name}” of “{self.name}” must fit {pattern}, and may not begin with “-”."
+                    f"Argument “{name}” of “{self.name}” must match {pattern} and must not start with “-”."
                 )
         argv = [_PLACEHOLDER_RE.sub(lambda placeholder: arguments[placeholder[1]], arg) for arg in self.argv]
         if problem := get_denial_reason(self.tool, argv, self.variables):
-            raise CommandNotAllowedError(f"“{self.name}” cannot be run so: {problem}")
+            raise CommandNotAllowedError(f"“{self.name}” cannot run with these arguments: {problem}")
         return argv
 
 
@@ -82,7 +84,7 @@ class CommandGroup:
         """Return the command with this name. Raises CommandNotAllowedError."""
         if name not in self.commands:
             raise CommandNotAllowedError(
-                f"“{name}” is not an allowed command here; allowed: {', '.join(self.commands) or 'none'}."
+                f"Command “{name}” is not in the allowlist. Allowed commands: {', '.join(self.commands) or 'none'}."
             )
         return self.commands[name]
 
@@ -90,9 +92,13 @@ class CommandGroup:
         """Return a command's full environment, with nothing inherited. Raises CommandNotAllowedError."""
         supplied = access.credentials.get("environment") or {}
         if unexpected := sorted(set(supplied) - set(self.environment)):
-            raise CommandNotAllowedError(f"The file does not let a connection give {', '.join(unexpected)}.")
+            raise CommandNotAllowedError(
+                f"The allowlist does not permit these environment variables: {', '.join(unexpected)}."
+            )
         if missing := sorted(set(self.environment) - set(supplied)):
-            raise CommandNotAllowedError(f"The connection gives no value for {', '.join(missing)}.")
+            raise CommandNotAllowedError(
+                f"The connection is missing required environment variables: {', '.join(missing)}."
+            )
         return {"PATH": DEFAULT_PATH, "LANG": "C.UTF-8", **self.fixed_variables, **supplied}
 
 
@@ -112,7 +118,7 @@ def get_command_group(access: ConnectionConfig) -> CommandGroup:
     table = _load_allowlist(Path(os.environ.get("COMMANDS_FILE", "").strip())).get(name)
     key_digest = hashlib.sha256(str(access.credentials.get("key", "")).encode()).hexdigest()
     if not isinstance(table, dict) or not hmac.compare_digest(key_digest, str(table.get("key_sha256", "")).lower()):
-        raise CommandNotAllowedError(f"There is no place “{name}” in the operator's file, or the key is not its key.")
+        raise CommandNotAllowedError(f"Command group “{name}” is not in the allowlist, or the key is incorrect.")
     return _parse_group(name, table)
 
 
@@ -122,18 +128,16 @@ def _load_allowlist(path: Path) -> dict[str, Any]:
         if not path.is_absolute():
             raise CommandNotAllowedError("COMMANDS_FILE must be an absolute path.")
         if path.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH):
-            raise CommandNotAllowedError(
-                "The file of allowed commands can be written by others: take that away (chmod go-w)."
-            )
+            raise CommandNotAllowedError("The allowlist file is writable by other users. Restrict it with chmod go-w.")
         return tomllib.loads(path.read_text())
     except OSError as error:
-        raise CommandNotAllowedError(f"The file of allowed commands cannot be read ({error.strerror}).") from None
+        raise CommandNotAllowedError(f"Could not read the allowlist file ({error.strerror}).") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise CommandNotAllowedError(f"The file of allowed commands is not TOML ({error}).") from None
+        raise CommandNotAllowedError(f"The allowlist file is not valid TOML ({error}).") from None
 
 
 def _parse_group(name: str, table: Mapping[str, Any]) -> CommandGroup:
-    _validate_keys(f"place “{name}”", table, {"key_sha256", "directory", "environment", "set", "commands"})
+    _validate_keys(f"command group “{name}”", table, {"key_sha256", "directory", "environment", "set", "commands"})
     fixed_variables = dict(table.get("set", {}))
     variables = tuple(f"{name}={value}" for name, value in fixed_variables.items())
     commands = {
@@ -143,7 +147,7 @@ def _parse_group(name: str, table: Mapping[str, Any]) -> CommandGroup:
     for command in commands.values():
         if command.backup_command and command.backup_command not in commands:
             raise CommandNotAllowedError(
-                f"“{command.name}” wants “{command.backup_command}” first, which is not allowed here."
+                f"Backup command “{command.backup_command}” for “{command.name}” is not in the allowlist."
             )
     return CommandGroup(name, table["key_sha256"], commands, tuple(table.get("environment", ())), fixed_variables)
 
@@ -156,39 +160,43 @@ def _parse_command(name: str, table: Mapping[str, Any], directory: str, variable
     argv, tool = tuple(table.get("argv", ())), TOOLS.get(table.get("tool", "other"))
     working_directory = table.get("directory", directory)
     if tool is None:
-        raise CommandNotAllowedError(f"The {label} names an unknown tool; known: {', '.join(TOOLS)}.")
+        raise CommandNotAllowedError(f"Unknown tool for {label}. Supported tools: {', '.join(TOOLS)}.")
     if not argv or not all(isinstance(arg, str) and arg for arg in argv) or not os.path.isabs(argv[0]):
-        raise CommandNotAllowedError(f"The {label} needs “argv”: a list of texts that begins with an absolute path.")
+        raise CommandNotAllowedError(
+            f"Invalid “argv” for {label}: expected a list of strings starting with an absolute path."
+        )
     if not os.path.isabs(working_directory):
-        raise CommandNotAllowedError(f"The {label} needs a “directory”, an absolute path.")
+        raise CommandNotAllowedError(f"Invalid “directory” for {label}: expected an absolute path.")
     timeout_seconds = float(table.get("timeout_seconds", 15))
     if not 0 < timeout_seconds <= MAX_TIMEOUT_SECONDS:
-        raise CommandNotAllowedError(f"The {label} needs “timeout_seconds” between 0 and {MAX_TIMEOUT_SECONDS:g}.")
+        raise CommandNotAllowedError(
+            f"Invalid “timeout_seconds” for {label}: expected a value between 0 and {MAX_TIMEOUT_SECONDS:g}."
+        )
     patterns = dict(table.get("arguments", {}))
-    if {placeholder for arg in argv for placeholder in _PLACEHOLDER_RE.findall(arg)} != set(
-        patterns
-    ) or _PLACEHOLDER_RE.search(argv[0]):
-        raise CommandNotAllowedError(f"The {label} needs a pattern for each {{hole}} after the program, and no other.")
+    placeholders = {placeholder for arg in argv for placeholder in _PLACEHOLDER_RE.findall(arg)}
+    if placeholders != set(patterns) or _PLACEHOLDER_RE.search(argv[0]):
+        raise CommandNotAllowedError(
+            f"Invalid “arguments” for {label}: expected exactly one pattern per {{placeholder}}, and no "
+            "placeholder in the executable."
+        )
     if problem := get_denial_reason(tool, argv, variables):
-        raise CommandNotAllowedError(f"The {label} cannot be allowed: {problem}")
+        raise CommandNotAllowedError(f"The {label} is not allowed: {problem}")
     return Command(
-        name,
-        table.get("title", name),
-        tool,
-        argv,
-        working_directory,
-        timeout_seconds,
-        bool(table.get("reads")),
-        table.get("copy_first", ""),
-        patterns,
-        variables,
+        name=name,
+        title=table.get("title", name),
+        tool=tool,
+        argv=argv,
+        directory=working_directory,
+        timeout_seconds=timeout_seconds,
+        read_only=bool(table.get("reads")),
+        backup_command=table.get("copy_first", ""),
+        patterns=patterns,
+        variables=variables,
     )
 
 
 def _validate_keys(label: str, table: Any, allowed_keys: set[str]) -> None:
     if not isinstance(table, dict):
-        raise CommandNotAllowedError(f"The {label} in the file of allowed commands is not a table.")
+        raise CommandNotAllowedError(f"Invalid {label} in the allowlist file: expected a TOML table.")
     if unknown_keys := sorted(set(table) - allowed_keys):
-        raise CommandNotAllowedError(
-            f"The {label} in the file of allowed commands has an unknown word: {', '.join(unknown_keys)}."
-        )
+        raise CommandNotAllowedError(f"Unknown keys for {label} in the allowlist file: {', '.join(unknown_keys)}.")

@@ -35,7 +35,7 @@ def execute(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext)
     argv = allowed_command.build_argv(call.parameters.get("arguments") or {})
     remaining_seconds = attempt.deadline_seconds - GRACE_SECONDS
     if not _may_start(attempt):
-        message = "The command was stopped before it was started. Nothing was changed."
+        message = "The command was stopped before it started. Nothing was changed."
         return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
     if allowed_command.backup_command:
         backup_command = group.get_command(allowed_command.backup_command)
@@ -52,7 +52,8 @@ def execute(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext)
         remaining_seconds -= backup_result.seconds
         if not _may_start(attempt):
             message = (
-                f"The copy was kept (“{backup_command.title}”), then the command was stopped. Nothing was changed."
+                f"Backup “{backup_command.title}” completed, but the command was stopped before it started. "
+                "Nothing was changed."
             )
             return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
     process_result = run_process(access, group, allowed_command, argv, remaining_seconds, attempt.progress)
@@ -99,21 +100,19 @@ def run_process(
     """Run a command to completion. Return an Outcome instead of a result if it could not be started."""
     environment = group.variables(access)
     log_line(access, f"→ {' '.join(argv)}")
-    timeout_seconds, redacting_progress = (
-        min(allowed_command.timeout_seconds, max(remaining_seconds, 0.1)),
-        _RedactingProgress(access, progress or CallProgress()),
-    )
+    timeout_seconds = min(allowed_command.timeout_seconds, max(remaining_seconds, 0.1))
+    redacting_progress = _RedactingProgress(access, progress or CallProgress())
     try:
         process_result = processes.run(
             argv, allowed_command.directory, environment, timeout_seconds, redacting_progress
         )
     except OSError as error:
-        message = f"“{allowed_command.title}” could not be started ({error.strerror}). Nothing was changed."
+        message = f"Could not start “{allowed_command.title}” ({error.strerror}). Nothing was changed."
         log_line(access, f"✕ {message}")
         return Outcome(OutcomeKind.NOT_SENT, message, needs_operator=True)
     for output_line in format_output(access, process_result.output):
         log_line(access, f"  {output_line}")
-    log_line(access, f"← exit code {process_result.exit_code} in {process_result.seconds:.1f} s")
+    log_line(access, f"← exit code {process_result.exit_code} in {process_result.seconds:.1f}s")
     return process_result
 
 
@@ -158,7 +157,7 @@ def _may_start(attempt: AttemptContext) -> bool:
     try:
         return attempt.permit()
     except Exception:
-        logger.exception("Whether a command may be started could not be found out; it is not.")
+        logger.exception("Permission check failed; not starting the command.")
         return False
 
 
@@ -169,34 +168,36 @@ def _classify_result(
     process_result: ProcessResult,
     remaining_seconds: float,
 ) -> Outcome:
+    """Map a finished process to an outcome. A killed or timed-out command is ambiguous: it may have run partially."""
     lines = format_output(access, process_result.output)
     evidence = {"exit_code": process_result.exit_code, "output": lines}
     if process_result.stop_reason:
         message = (
-            f"“{allowed_command.title}” was ended after {process_result.seconds:.0f} s with all it had started. "
-            f"{process_result.stop_reason} {UNKNOWN_EFFECT_MESSAGE}"
+            f"“{allowed_command.title}” and its child processes were terminated after "
+            f"{process_result.seconds:.0f}s. {process_result.stop_reason} {UNKNOWN_EFFECT_MESSAGE}"
         )
         return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=evidence)
     if process_result.timed_out:
         timeout_seconds = min(allowed_command.timeout_seconds, remaining_seconds)
         message = (
-            f"“{allowed_command.title}” was not done after {timeout_seconds:.0f} s and was ended with all it had "
-            f"started. {UNKNOWN_EFFECT_MESSAGE}"
+            f"“{allowed_command.title}” timed out after {timeout_seconds:.0f}s and was terminated with its "
+            f"child processes. {UNKNOWN_EFFECT_MESSAGE}"
         )
         return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=evidence)
     kind, meaning = tools.classify_exit(allowed_command.tool, process_result.exit_code, process_result.output)
+    # psql exits with 1 on its own fatal error and 3 on a script error. Both normally roll the transaction back.
     rolled_back = allowed_command.tool.name == "psql" and process_result.exit_code in (1, 3)
     if rolled_back and psql_scripts.may_commit_partially(argv, allowed_command.directory):
         kind, meaning = (
             OutcomeKind.AMBIGUOUS,
-            f"The script begins or ends transactions of its own. {tools.PARTIAL_CHANGE_MESSAGE}",
+            f"The script manages its own transactions. {tools.PARTIAL_CHANGE_MESSAGE}",
         )
     exit_description = (
-        f"ended with {process_result.exit_code}"
+        f"exited with code {process_result.exit_code}"
         if process_result.exit_code >= 0
-        else f"was ended by signal {-process_result.exit_code}"
+        else f"was terminated by signal {-process_result.exit_code}"
     )
-    last_line_note = f" It says last: “{lines[-1]}”." if lines else ""
+    last_line_note = f" Last output: “{lines[-1]}”." if lines else ""
     unchanged_note = " Nothing was changed." if kind in (OutcomeKind.REJECTED, OutcomeKind.RETRY_LATER) else ""
     message = " ".join(
         part
@@ -221,13 +222,12 @@ def _build_backup_failure(
     """Return the outcome for a failed backup, after which the main command is not started."""
     if isinstance(backup_result, Outcome):
         return backup_result
-    exit_description = "was not done in time" if backup_result.timed_out else f"ended with {backup_result.exit_code}"
+    exit_description = "timed out" if backup_result.timed_out else f"exited with code {backup_result.exit_code}"
     if backup_result.stop_reason:
-        exit_description = f"was ended. {backup_result.stop_reason.rstrip('.')}"
+        exit_description = f"was terminated. {backup_result.stop_reason.rstrip('.')}"
     lines = format_output(access, backup_result.output)
-    last_line_note = f" It says last: “{lines[-1]}”." if lines else ""
+    last_line_note = f" Last output: “{lines[-1]}”." if lines else ""
     message = (
-        f"The copy that must be kept first (“{backup_command.title}”) {exit_description}.{last_line_note} The command "
-        "was not started."
+        f"Required backup “{backup_command.title}” {exit_description}.{last_line_note} The command was not started."
     )
     return rejected_outcome(message, needs_operator=True)

@@ -26,22 +26,26 @@ def get_denial_reason(tool: Tool, argv: Sequence[str], variables: Sequence[str] 
     """Return why a command line may not be allowlisted, or an empty string. `variables` are NAME=value."""
     args = [*variables, *_expand_args(argv)]
     if any(_is_shell_with_command(args[index:]) for index in range(len(args))):
-        return "It would hand a text to a shell."
+        return "Passing a command string to a shell is not allowed."
     for candidate, tool_args in ((tool, [*variables, *_expand_args(argv[1:])]), *_iter_invoked_tools(args)):
         if reason := _check_forbidden_args(candidate, tool_args):
             return reason
     if missing_args := [required_arg for required_arg in tool.required_args if required_arg not in argv]:
-        return f"{tool.name} needs {', '.join(missing_args)}, or a failed script counts as done."
+        return f"{tool.name} requires {', '.join(missing_args)}; otherwise a failed script is reported as successful."
     if tool.name == "golang-migrate" and tuple(argv[-1:]) == ("down",):
-        return "“down” without a number takes everything back, and asks first."
+        return "“down” without a number reverts all migrations and prompts for confirmation."
     return ""
 
 
 def _check_forbidden_args(tool: Tool, args: Sequence[str]) -> str:
+    """Return a denial reason if `args` contain one of the tool's forbidden combinations, or an empty string."""
     for patterns in tool.forbidden_args:
         matches = [next((arg for arg in args if re.fullmatch(pattern, arg, re.IGNORECASE)), "") for pattern in patterns]
         if all(matches) and not any(re.fullmatch(tool.exemption_pattern, arg) for arg in args):
-            return f"“{' '.join(matches)}” of {tool.name} destroys more than it takes back and is never allowed."
+            return (
+                f"“{' '.join(matches)}” is never allowed for {tool.name} because it can destroy data beyond the "
+                "rollback."
+            )
     return ""
 
 

@@ -17,16 +17,14 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     command_names = ", ".join(group.commands) or "none"
-    findings = [
-        Finding("ok", f"The operator's file knows the place “{group.name}”; allowed: {command_names}.", "sign-in")
-    ]
+    findings = [Finding("ok", f"Command group “{group.name}” found. Allowed commands: {command_names}.", "sign-in")]
     return findings + [finding for command in group.commands.values() for finding in _check_executable(command)]
 
 
 def _check_executable(command: Command) -> list[Finding]:
     executable = Path(command.argv[0])
     if not executable.is_file() or not os.access(executable, os.X_OK):
-        return [Finding("error", f"“{command.name}”: {executable} is not a program here.", command.name)]
+        return [Finding("error", f"“{command.name}”: {executable} is missing or not executable.", command.name)]
     if not Path(command.directory).is_dir():
-        return [Finding("error", f"“{command.name}”: there is no directory {command.directory}.", command.name)]
-    return [Finding("ok", f"“{command.name}” ({command.title}) can be started.", command.name)]
+        return [Finding("error", f"“{command.name}”: directory {command.directory} not found.", command.name)]
+    return [Finding("ok", f"“{command.name}” ({command.title}) is ready to run.", command.name)]

@@ -39,13 +39,13 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 
 CHECK_TIMEOUT_SECONDS = 10.0
 COMMAND_PARAMETERS = (
-    Parameter("command", "Command", help="Its name in the operator's file."),
+    Parameter("command", "Command", help="The command's name in the allowlist file."),
     Parameter(
         "arguments",
         "Arguments",
         kind="json",
         required=False,
-        help='What stands in its holes, for example {"migration": "0042"}.',
+        help='Values for the command\'s placeholders, for example {"migration": "0042"}.',
     ),
 )
 RUN = Action(
@@ -54,23 +54,23 @@ RUN = Action(
     parameters=COMMAND_PARAMETERS,
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="What the command did is taken back where it was done: by its own way forward, or from a backup.",
+    undo="Undo the changes manually with the tool's reverse command, or restore a backup.",
     usual_seconds=10,
     gives_up_seconds=120,
     settle_seconds=2,  # if the worker dies, the command gets SIGTERM and SIGKILL a second later
     max_attempts=1,
     call_seconds=2 * MAX_TIMEOUT_SECONDS,  # the command plus its backup command
-    when_cancelled="Cancelling ends the command within seconds, with all it has started; what it did so far may stay.",
+    when_cancelled="Cancelling kills the command and its child processes within seconds. Partial changes may remain.",
     changes_release=True,
-    lost="Whatever the command removes: a migration that is taken back drops its columns and tables with their rows.",
+    lost="Any data the command deletes. Reverting a migration drops its columns and tables, including their rows.",
 )
 READ = Check(
     "read",
-    "Ask an allowed command",
+    "Run a read-only command",
     (
         *COMMAND_PARAMETERS,
-        Parameter("exit_code", "Exit code", kind="number", required=False, help="0 where left out."),
-        Parameter("contains", "Text in its output", required=False),
+        Parameter("exit_code", "Exit code", kind="number", required=False, help="Defaults to 0."),
+        Parameter("contains", "Output contains", required=False),
     ),
 )
 
@@ -80,15 +80,19 @@ class CommandRunner(Provider):
 
     slug = "command"
     name = "Commands"
-    settings = (Field("place", "Place", help="The table in the operator's file. Only what stands there is run."),)
+    settings = (
+        Field(
+            "place", "Command group", help="A table name in the allowlist file. Only commands in that group can run."
+        ),
+    )
     credentials = (
-        Field("key", "Key", help="The text whose SHA-256 stands in the operator's file."),
+        Field("key", "Key", help="The key whose SHA-256 hash is in the allowlist file."),
         Field(
             "environment",
-            "Environment",
+            "Environment variables",
             required=False,
             kind="json",
-            help='Variables that the place asks for, for example {"DATABASE_URL": "…"}.',
+            help='Variables required by the command group, for example {"DATABASE_URL": "…"}.',
         ),
     )
     actions = (RUN,)
@@ -119,7 +123,8 @@ class CommandRunner(Provider):
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Always report unreadable, because a command's effects cannot be observed."""
         return Observation(
-            ObservedState.UNREADABLE, "What this command changes cannot be read; a check can ask its tool."
+            ObservedState.UNREADABLE,
+            "The portal cannot observe this command's changes. Use a check step to query the tool.",
         )
 
     @always_returns_outcome
@@ -129,7 +134,7 @@ class CommandRunner(Provider):
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Report success based on the exit code alone. A later check step can verify more."""
-        message = "The command ended with success. A check step can ask its tool for the state."
+        message = "The command succeeded. Use a check step to verify the result."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     @always_returns_check_result
@@ -138,7 +143,9 @@ class CommandRunner(Provider):
         group, parameters = get_command_group(access), call.parameters
         allowed_command = group.get_command(parameters["command"])
         if not allowed_command.read_only:
-            raise ProviderError(f"“{allowed_command.name}” is not marked as one that only reads, so it is no check.")
+            raise ProviderError(
+                f"“{allowed_command.name}” cannot be used as a check because it is not marked read-only."
+            )
         process_result = command_run.run_process(
             access,
             group,
@@ -150,15 +157,15 @@ class CommandRunner(Provider):
             reason = (
                 process_result.message
                 if isinstance(process_result, Outcome)
-                else f"“{allowed_command.title}” was not done in time."
+                else f"“{allowed_command.title}” timed out."
             )
             raise ProviderError(reason)
         expected_code, expected_text = int(parameters.get("exit_code") or 0), parameters.get("contains") or ""
         passed = process_result.exit_code == expected_code and expected_text in process_result.output
         lines = command_run.format_output(access, process_result.output)[-5:]
         mark = "done" if passed else "failed"
-        message = f"“{allowed_command.title}” ended with {process_result.exit_code}; wanted {expected_code}" + (
-            f" and “{expected_text}”." if expected_text else "."
+        message = f"“{allowed_command.title}” exited with code {process_result.exit_code}; expected {expected_code}" + (
+            f" and output containing “{expected_text}”." if expected_text else "."
         )
         return CheckResult(passed, message, ((mark, message), *((mark, line) for line in lines)))
 
@@ -177,20 +184,21 @@ class CommandRunner(Provider):
             argv = allowed_command.build_argv(call.parameters.get("arguments") or {})
             group.variables(access)
         except ProviderError as error:
-            return DestructivePreview(RUN.lost, "None: the command cannot be run.", refusals=(str(error),))
+            return DestructivePreview(RUN.lost, "None: the command cannot run.", refusals=(str(error),))
         backup_text = (
-            f"“{group.get_command(allowed_command.backup_command).title}” runs first; without it nothing else."
+            f"“{group.get_command(allowed_command.backup_command).title}” runs first. If the backup fails, "
+            "the command does not run."
             if allowed_command.backup_command
             else ""
         )
-        loss_text = f"Whatever “{allowed_command.title}” removes ({' '.join(argv)})."
+        loss_text = f"Any data deleted by “{allowed_command.title}” ({' '.join(argv)})."
         return DestructivePreview(
-            loss_text, backup_text or "None: the operator's file names no command that keeps one. Keep one before."
+            loss_text, backup_text or "None: the allowlist defines no backup command. Take a backup first."
         )
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """State that the portal does not undo a command's changes."""
-        return ("What the command changed stays changed; the portal does not undo it.",)
+        return ("The portal does not undo changes made by the command.",)
 
 
 def _validate_call(call: ActionCall) -> Sequence[str]:
@@ -198,5 +206,5 @@ def _validate_call(call: ActionCall) -> Sequence[str]:
         return (COMMANDS_DISABLED_MESSAGE,)
     arguments = call.parameters.get("arguments") or {}
     if not isinstance(arguments, dict) or not all(isinstance(value, str) for value in arguments.values()):
-        return ("“arguments” must be an object of names and texts.",)
+        return ("“arguments” must be an object with string values.",)
     return ()

@@ -20,7 +20,7 @@ SUCCEEDED, REJECTED, RETRY_LATER, AMBIGUOUS = (
     OutcomeKind.RETRY_LATER,
     OutcomeKind.AMBIGUOUS,
 )
-PARTIAL_CHANGE_MESSAGE = "Part of it may have gone through; look at the database before anything is repeated."
+PARTIAL_CHANGE_MESSAGE = "Changes may have been partially applied. Check the database before retrying."
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,10 @@ TOOLS = {
             forbidden_args=(("drop",), ("push",)),
             output_rules=(
                 OutputRule(
-                    "Unknown command", (1,), REJECTED, "drizzle-kit has no such command; it has none to go back."
+                    "Unknown command",
+                    (1,),
+                    REJECTED,
+                    "Unknown drizzle-kit command. drizzle-kit does not support rolling back.",
                 ),
             ),
         ),
@@ -76,18 +79,14 @@ TOOLS = {
                     "P3012",
                     (1,),
                     REJECTED,
-                    "Prisma takes back the record of a failed migration only; this one succeeded.",
+                    "Prisma can only mark failed migrations as rolled back, and this migration succeeded.",
                 ),
-                OutputRule("P3011", (1,), REJECTED, "That migration was never applied to this database."),
-                OutputRule("P3008", (1,), REJECTED, "That migration is recorded as applied already."),
-                OutputRule("P3009", (1,), REJECTED, "A failed migration stands in the way: resolve it first."),
-                OutputRule("P1000|P1001|P1003", (1,), REJECTED, "Prisma could not open the database."),
-                OutputRule(
-                    "have not yet been applied", (1,), REJECTED, "Migrations wait to be applied; this only looked."
-                ),
-                OutputRule(
-                    "Database schema is up to date", (0,), SUCCEEDED, "The database is in step with the migrations."
-                ),
+                OutputRule("P3011", (1,), REJECTED, "The migration was never applied to this database."),
+                OutputRule("P3008", (1,), REJECTED, "The migration is already recorded as applied."),
+                OutputRule("P3009", (1,), REJECTED, "Blocked by a failed migration. Resolve that migration first."),
+                OutputRule("P1000|P1001|P1003", (1,), REJECTED, "Prisma could not connect to the database."),
+                OutputRule("have not yet been applied", (1,), REJECTED, "The status check found pending migrations."),
+                OutputRule("Database schema is up to date", (0,), SUCCEEDED, "The database schema is up to date."),
             ),
         ),
         Tool(
@@ -95,19 +94,21 @@ TOOLS = {
             "knex",
             forbidden_args=(("--all.*",),),
             output_rules=(
-                OutputRule("Already at the base migration", (0,), SUCCEEDED, "There was nothing to take back."),
+                OutputRule("Already at the base migration", (0,), SUCCEEDED, "No migrations to revert."),
                 OutputRule(
                     "Migration table is already locked",
                     (1,),
                     REJECTED,
-                    "Another run holds knex's lock, or died with it; `knex migrate:unlock` frees it.",
+                    "The knex migration lock is held by another run, which may have crashed. To release it, "
+                    "run `knex migrate:unlock`.",
                 ),
-                OutputRule("was not run", (1,), REJECTED, "That migration is not applied here."),
+                OutputRule("was not run", (1,), REJECTED, "The migration is not applied to this database."),
                 OutputRule(
                     "migration directory is corrupt",
                     (1,),
                     REJECTED,
-                    "This checkout lacks migrations that the database has: run it from the newer code.",
+                    "This checkout is missing migrations that are applied to the database. Run the command "
+                    "from the newer code.",
                 ),
             ),
         ),
@@ -116,19 +117,22 @@ TOOLS = {
             "alembic|flask",
             forbidden_args=(("downgrade", r"(\w+:)?base(\+\d+)?"),),
             output_rules=(
-                OutputRule("Can't locate revision", (255,), REJECTED, "This checkout does not have that revision."),
+                OutputRule("Can't locate revision", (255,), REJECTED, "Revision not found in this checkout."),
                 OutputRule(
-                    "didn't produce \\d+ migrations", (255,), REJECTED, "There are not as many revisions to go back."
+                    "didn't produce \\d+ migrations", (255,), REJECTED, "Not enough revisions to downgrade that far."
                 ),
-                OutputRule("Multiple head revisions", (255,), REJECTED, "There are several heads: name the revision."),
+                OutputRule("Multiple head revisions", (255,), REJECTED, "Multiple heads found. Specify the revision."),
                 OutputRule(
-                    "not on all head revisions|not up to date", (255,), REJECTED, "The database is not at the head."
+                    "not on all head revisions|not up to date",
+                    (255,),
+                    REJECTED,
+                    "The database is not at the head revision.",
                 ),
                 OutputRule(
                     build_connection_error_pattern("Running (?:up|down)grade"),
                     (1,),
                     REJECTED,
-                    "Alembic could not open the database.",
+                    "Alembic could not connect to the database.",
                 ),
             ),
         ),
@@ -141,25 +145,25 @@ TOOLS = {
                 ("migrate", "zero"),
             ),  # Django accepts abbreviated options
             output_rules=(
-                OutputRule("No migrations to (?:apply|unapply)", (0,), SUCCEEDED, "There was nothing to take back."),
+                OutputRule("No migrations to (?:apply|unapply)", (0,), SUCCEEDED, "No migrations to revert."),
                 OutputRule(
                     "Cannot find a migration matching|More than one migration matches|No installed app with label"
                     "|does not have migrations",
                     (1,),
                     REJECTED,
-                    "Django found no such migration.",
+                    "Django could not find the migration.",
                 ),
                 OutputRule(
                     "IrreversibleError",
                     (1,),
                     AMBIGUOUS,
-                    f"A migration on the way cannot be undone. {PARTIAL_CHANGE_MESSAGE}",
+                    f"One of the migrations is irreversible. {PARTIAL_CHANGE_MESSAGE}",
                 ),
                 OutputRule(
                     build_connection_error_pattern("(?:Una|A)pplying "),
                     (1,),
                     REJECTED,
-                    "Django could not open the database.",
+                    "Django could not connect to the database.",
                 ),
             ),
         ),
@@ -171,25 +175,42 @@ TOOLS = {
                 (r"db:migrate\b.*", "VERSION=0*"),
             ),
             output_rules=(
-                OutputRule("multiple database application", (1,), REJECTED, "Name the database: db:rollback:primary."),
+                OutputRule(
+                    "multiple database application",
+                    (1,),
+                    REJECTED,
+                    "Specify the database, for example db:rollback:primary.",
+                ),
                 OutputRule(
                     "VERSION is required|UnknownMigrationVersionError|No migration with version number",
                     (1,),
                     REJECTED,
-                    "Rails knows no such version.",
+                    "Rails could not find the migration version.",
                 ),
-                OutputRule("ConcurrentMigrationError", (1,), RETRY_LATER, "Another migration holds Rails' lock."),
                 OutputRule(
-                    "NoDatabaseError|ConnectionNotEstablished", (1,), REJECTED, "Rails could not open the database."
+                    "ConcurrentMigrationError", (1,), RETRY_LATER, "Another migration holds the Rails migration lock."
+                ),
+                OutputRule(
+                    "NoDatabaseError|ConnectionNotEstablished",
+                    (1,),
+                    REJECTED,
+                    "Rails could not connect to the database.",
                 ),
                 OutputRule(
                     "IrreversibleMigration",
                     (1,),
                     AMBIGUOUS,
-                    f"A migration on the way cannot be undone. {PARTIAL_CHANGE_MESSAGE}",
+                    f"One of the migrations is irreversible. {PARTIAL_CHANGE_MESSAGE}",
                 ),
-                OutputRule("Schema migrations table does not exist", (1,), REJECTED, "No migration was ever run here."),
-                OutputRule(r"\A\s*\Z", (0,), SUCCEEDED, "Rails had nothing to do: it says nothing then."),
+                OutputRule(
+                    "Schema migrations table does not exist",
+                    (1,),
+                    REJECTED,
+                    "No migrations have been run on this database.",
+                ),
+                OutputRule(
+                    r"\A\s*\Z", (0,), SUCCEEDED, "Rails produced no output, which means there was nothing to do."
+                ),
             ),
         ),
         Tool(
@@ -197,9 +218,14 @@ TOOLS = {
             "migrate",
             forbidden_args=(("drop",), ("--?all.*",)),  # Go accepts one dash or two
             output_rules=(
-                OutputRule("no change", (0,), SUCCEEDED, "There was nothing to take back."),
-                OutputRule("Dirty database version", (1,), REJECTED, "An earlier one broke off: repair, then `force`."),
-                OutputRule(r"(?s)\A(?!.*panic:).*Usage:", (2,), REJECTED, "It was called wrongly."),
+                OutputRule("no change", (0,), SUCCEEDED, "No migrations to revert."),
+                OutputRule(
+                    "Dirty database version",
+                    (1,),
+                    REJECTED,
+                    "An earlier migration failed and left the database dirty. Repair the database, then run `force`.",
+                ),
+                OutputRule(r"(?s)\A(?!.*panic:).*Usage:", (2,), REJECTED, "Invalid command-line arguments."),
             ),
         ),
         Tool(
@@ -211,7 +237,10 @@ TOOLS = {
             ),
             output_rules=(
                 OutputRule(
-                    "Upgrade Required|Teams Edition|Enterprise", (1,), REJECTED, "Undo needs a paid edition of Flyway."
+                    "Upgrade Required|Teams Edition|Enterprise",
+                    (1,),
+                    REJECTED,
+                    "Undo requires a paid edition of Flyway.",
                 ),
             ),
         ),
@@ -227,13 +256,19 @@ TOOLS = {
             forbidden_args=((r"(?s).*\bdrop\s+(database|schema|owned)\b.*",), (r"(.*/)?dropdb",)),
             required_args=("-X", "-1", "ON_ERROR_STOP=1"),
             output_rules=(
-                OutputRule("", (1,), REJECTED, "psql could not begin, and nothing was committed."),
-                OutputRule("", (3,), REJECTED, "The script failed and was taken back whole."),
+                OutputRule("", (1,), REJECTED, "psql could not start the script. Nothing was committed."),
+                OutputRule("", (3,), REJECTED, "The script failed and was fully rolled back."),
                 OutputRule(
-                    "psql: error: (connection to server|could not)", (2,), REJECTED, "psql could not open the database."
+                    "psql: error: (connection to server|could not)",
+                    (2,),
+                    REJECTED,
+                    "psql could not connect to the database.",
                 ),
                 OutputRule(
-                    "", (2,), AMBIGUOUS, "psql lost the database: whether the script was committed is not known."
+                    "",
+                    (2,),
+                    AMBIGUOUS,
+                    "psql lost the database connection. The script may or may not have been committed.",
                 ),
             ),
         ),

@@ -41,7 +41,7 @@ def _build_pipeline_headers(access: ConnectionConfig) -> Mapping[str, str]:
 
 API = ApiClient("Convex", "", _build_deploy_key_headers, frozenset({UDF_FAILED_STATUS}))
 PUBLIC_API = ApiClient("Convex", "", lambda access: {}, frozenset({UDF_FAILED_STATUS}))
-PIPELINE_API = ApiClient("The pipeline at GitHub", GITHUB_API_URL, _build_pipeline_headers)
+PIPELINE_API = ApiClient("GitHub Actions", GITHUB_API_URL, _build_pipeline_headers)
 
 
 class FunctionFailedError(ProviderError):
@@ -59,7 +59,9 @@ def get_deployment_url(access: ConnectionConfig) -> str:
     if access.base_url:
         return access.base_url
     if not re.fullmatch(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", name):
-        raise ProviderError(f"“{sanitise_text(name)}” is not the name of a deployment, such as happy-animal-123.")
+        raise ProviderError(
+            f"Invalid deployment name “{sanitise_text(name)}”: expected a name such as happy-animal-123."
+        )
     return f"https://{name}.convex.cloud"
 
 
@@ -78,13 +80,13 @@ def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping
 def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Response, path: str) -> Any:
     """Return the value in a 200 or 560 response. Raises FunctionFailedError or ProviderError."""
     if not response.ok and response.status != UDF_FAILED_STATUS:
-        raise api.build_read_error(access, response, f"The function {path}")
+        raise api.build_read_error(access, response, f"Function {path}")
     body = response.json()
     if dig(body, "status") == "success" and response.ok and "value" in body:
         return body["value"]
     if dig(body, "status") != "error":
-        raise ProviderError(f"Convex answered {response.status} to {path} with something that is not its own shape.")
-    error_text = dig(body, "errorMessage") or dig(body, "errorData") or "no reason"
+        raise ProviderError(f"Convex returned {response.status} for {path} with an unexpected response format.")
+    error_text = dig(body, "errorMessage") or dig(body, "errorData") or "no error message"
     error_text = re.sub(r"^\[Request ID: \w+\] ", "", str(error_text))
     raise FunctionFailedError(
         f"{path} failed: “{sanitise_text(redact(error_text, extract_secrets(access.credentials)))}”."

@@ -26,7 +26,10 @@ def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
         passed = value == parameters["equals"]
     if parameters.get("contains"):
         passed = passed and parameters["contains"] in value_json
-    message = f"{function_name} gives {sanitise_text(value_json)}{'.' if passed else ', which is not what is wanted.'}"
+    message = (
+        f"{function_name} returned "
+        f"{sanitise_text(value_json)}{'.' if passed else ', which does not match the expected value.'}"
+    )
     return CheckResult(passed, message, (("done" if passed else "failed", message),))
 
 
@@ -40,19 +43,19 @@ def check_health(access: ConnectionConfig) -> CheckResult:
         access, "/api/query_ts", method="POST", body={}, base_url=client.get_deployment_url(access)
     )
     if response.status >= 500:
-        message = f"Convex answered {response.status} in {response.seconds * 1000:.0f} ms."
+        message = f"Convex returned {response.status} in {response.seconds * 1000:.0f} ms."
         return CheckResult(False, message, (("failed", message),))
     if not response.ok:
-        raise PUBLIC_API.build_read_error(access, response, "The time of the newest data")
+        raise PUBLIC_API.build_read_error(access, response, "The latest data timestamp")
     timestamp_ns = client.parse_int64({"$integer": dig(response.json(), "ts")})
     if timestamp_ns is None:
-        raise ProviderError("Convex answered without the time of its newest data.")
+        raise ProviderError("The Convex response has no data timestamp.")
     if (state := _get_state_or_running(access)) != pause.RUNNING:
-        message = f"Convex answers, but the deployment is {sanitise_text(state)}: no function runs."
+        message = f"Convex is reachable, but the deployment is {sanitise_text(state)}. Functions are not running."
         return CheckResult(False, message, (("failed", message),))
     message = (
-        f"Convex answered in {response.seconds * 1000:.0f} ms; "
-        f"its data are of {client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
+        f"Convex responded in {response.seconds * 1000:.0f} ms. Latest data timestamp: "
+        f"{client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
     )
     return CheckResult(True, message, (("done", message),))
 

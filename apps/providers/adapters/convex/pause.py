@@ -26,7 +26,7 @@ def get_state(access: ConnectionConfig) -> str:
     payload = client.run_system_query(access, "_system/frontend/deploymentState:deploymentState")
     state = dig(payload, "state") if isinstance(payload, dict) else payload  # older versions return a bare string
     if not isinstance(state, str):
-        raise ProviderError("Convex does not tell whether the deployment is paused.")
+        raise ProviderError("Convex did not report whether the deployment is paused.")
     return state
 
 
@@ -37,8 +37,8 @@ def observe_state(access: ConnectionConfig, desired_state: str) -> Observation:
     return Observation(
         observed_state,
         f"The deployment is {sanitise_text(current_state)}.",
-        {"state": current_state},
-        {"state": current_state},
+        identity={"state": current_state},
+        readings={"state": current_state},
     )
 
 
@@ -48,5 +48,9 @@ def set_state(access: ConnectionConfig, attempt: AttemptContext, desired_state: 
     response = API.mutate(access, attempt, "POST", f"/api/v1/{path}", base_url=client.get_deployment_url(access))
     if not response.ok:
         return classify_error_response(response, f"{verb} the deployment", API.extract_error_text(access, response))
-    message = "Convex took it: no function runs." if desired_state == PAUSED else "Convex took it: functions run again."
+    message = (
+        "Convex paused the deployment. Functions are stopped."
+        if desired_state == PAUSED
+        else "Convex resumed the deployment. Functions can run again."
+    )
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)

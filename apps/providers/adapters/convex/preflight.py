@@ -7,7 +7,7 @@ from apps.providers.adapters.convex.client import API, PIPELINE_API, get_deploym
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-NO_REDEPLOY_SUFFIX = "so “redeploy” cannot be used."
+NO_REDEPLOY_MESSAGE = "The “redeploy” action is unavailable."
 
 
 def check_connection(access: ConnectionConfig) -> list[Finding]:
@@ -15,14 +15,12 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
     try:
         export = snapshots.get_latest_export(access)
     except ProviderError as error:
-        return [Finding("error", f"{error} Look at the deployment and its deploy key.", "sign-in")]
+        return [Finding("error", f"{error} Check the deployment name and deploy key.", "sign-in")]
     snapshot_text = (
-        f"{snapshots.describe_export(export)} is the newest."
-        if export and export.timestamp_ns
-        else "There is no snapshot yet."
+        f"{snapshots.describe_export(export)} is the latest." if export and export.timestamp_ns else "No snapshots yet."
     )
     findings = [
-        Finding("ok", f"Signed in; the key may see snapshots. {snapshot_text}", "sign-in"),
+        Finding("ok", f"Authenticated. The deploy key can read snapshots. {snapshot_text}", "sign-in"),
         *_check_deployment(access),
     ]
     return [*findings, *_check_version_query(access), *_check_pipeline(access)]
@@ -34,22 +32,24 @@ def _check_deployment(access: ConnectionConfig) -> list[Finding]:
         response = API.read(access, "/api/v1/deployment_info", base_url=get_deployment_url(access))
         payload = response.json() if response.ok else None
     except ProviderError as error:
-        return [Finding("warning", f"Which deployment this is cannot be read: {error}", "deployment")]
+        return [Finding("warning", f"Could not identify the deployment: {error}", "deployment")]
     if not isinstance(payload, dict):  # older self-hosted versions lack this endpoint
         return [
-            Finding("ok", "The deployment does not tell its name; make sure that it is the right one.", "deployment")
+            Finding(
+                "ok",
+                "The deployment did not report its name. Confirm that this is the correct deployment.",
+                "deployment",
+            )
         ]
     if dig(payload, "kind") == "selfHosted":
-        return [Finding("ok", "This is a deployment that you host yourselves, which has no name.", "deployment")]
-    project, name = (
-        dig(payload, "projectSlug") or dig(payload, "projectName"),
-        dig(payload, "reference") or dig(payload, "name"),
-    )
+        return [Finding("ok", "Connected to a self-hosted deployment, which has no name.", "deployment")]
+    project = dig(payload, "projectSlug") or dig(payload, "projectName")
+    name = dig(payload, "reference") or dig(payload, "name")
     kind = dig(payload, "deploymentType") or dig(payload, "type")
     display_name = "/".join(
         str(name_part) for name_part in (project, name or dig(payload, "deploymentName")) if name_part
     )
-    message = f"This is the deployment {sanitise_text(display_name or 'without a name')}" + (
+    message = f"Connected to deployment {sanitise_text(display_name or '(unnamed)')}" + (
         f" ({sanitise_text(kind)})." if kind else "."
     )
     return [Finding("ok" if kind in (None, "prod") else "warning", message, "deployment")]
@@ -57,25 +57,27 @@ def _check_deployment(access: ConnectionConfig) -> list[Finding]:
 
 def _check_version_query(access: ConnectionConfig) -> list[Finding]:
     if not access.settings.get("version_query"):
-        return [Finding("warning", f"No query tells the commit (“version_query”), {NO_REDEPLOY_SUFFIX}", "version")]
+        return [
+            Finding("warning", f"No version query (“version_query”) is configured. {NO_REDEPLOY_MESSAGE}", "version")
+        ]
     try:
         commit = redeploy.get_running_commit(access)
     except ProviderError as error:
-        return [Finding("warning", f"{error} Until then {NO_REDEPLOY_SUFFIX.removeprefix('so ')}", "version")]
-    return [Finding("ok", f"The deployment runs the commit {commit[:12]}.", "version")]
+        return [Finding("warning", f"{error} {NO_REDEPLOY_MESSAGE}", "version")]
+    return [Finding("ok", f"The deployment is running commit {commit[:12]}.", "version")]
 
 
 def _check_pipeline(access: ConnectionConfig) -> list[Finding]:
     if not access.settings.get("pipeline"):
-        return [Finding("warning", f"The connection names no pipeline, {NO_REDEPLOY_SUFFIX}", "pipeline")]
+        return [Finding("warning", f"No pipeline is configured. {NO_REDEPLOY_MESSAGE}", "pipeline")]
     try:
         response = PIPELINE_API.read(get_pipeline_config(access), redeploy.get_workflow_path(access))
         if not response.ok:
             raise PIPELINE_API.build_read_error(access, response, "The workflow")
         state = dig(response.json(), "state")
     except ProviderError as error:
-        return [Finding("warning", f"{error} Until then {NO_REDEPLOY_SUFFIX.removeprefix('so ')}", "pipeline")]
+        return [Finding("warning", f"{error} {NO_REDEPLOY_MESSAGE}", "pipeline")]
     if state != "active":
-        return [Finding("warning", f"The workflow is {sanitise_text(state)}, {NO_REDEPLOY_SUFFIX}", "pipeline")]
-    message = "The workflow is there and active; whether the token may start it shows only when it does."
+        return [Finding("warning", f"The workflow is {sanitise_text(state)}. {NO_REDEPLOY_MESSAGE}", "pipeline")]
+    message = "The workflow is active. The token's permission to run it cannot be verified until the first run."
     return [Finding("ok", message, "pipeline")]

@@ -39,11 +39,11 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 PROBE_TIMEOUT_SECONDS = 10.0
 REDEPLOY = Action(
     name="redeploy",
-    title="Deploy a known commit again",
+    title="Redeploy a commit",
     parameters=(Parameter("commit", "Commit", help="7 to 40 hex digits."),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Deploy the newer commit again. Data and environment variables stay as they are.",
+    undo="Redeploy the newer commit. Data and environment variables are not affected.",
     usual_seconds=180,
     gives_up_seconds=1200,
     settle_seconds=90,
@@ -51,20 +51,20 @@ REDEPLOY = Action(
 )
 EXPORT = Action(
     name="export_snapshot",
-    title="Keep a snapshot of the data",
+    title="Export a data snapshot",
     parameters=(
         Parameter(
             "max_age_minutes",
-            "No longer used",
+            "Maximum age (deprecated)",
             kind="number",
             required=False,
-            help="Every step makes a snapshot of its own. Older playbooks may still name it.",
+            help="Ignored: each step creates a new snapshot. Accepted for compatibility with older playbooks.",
         ),
-        Parameter("include_storage", "With files", kind="yes_no", required=False),
+        Parameter("include_storage", "Include file storage", kind="yes_no", required=False),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="A snapshot harms nothing; it expires automatically.",
+    undo="No undo needed. Snapshots expire automatically.",
     usual_seconds=60,
     gives_up_seconds=1800,
     settle_seconds=5,
@@ -73,30 +73,33 @@ EXPORT = Action(
 )
 IMPORT = Action(
     name="import_snapshot",
-    title="Put a snapshot of the data back",
+    title="Restore a data snapshot",
     parameters=(
         Parameter(
-            "snapshot", "Snapshot", help="Its number, as “export_snapshot” and the preflight tell it.", is_backup=True
+            "snapshot",
+            "Snapshot",
+            help="The snapshot ID, as shown by “export_snapshot” or the connection check.",
+            is_backup=True,
         ),
         Parameter(
             "mode",
-            "Tables that the snapshot lacks",
+            "Import mode",
             kind="choice",
             required=False,
             choices=("replace", "replaceAll"),
-            help="replace keeps them (usual), replaceAll empties them.",
+            help="For tables not in the snapshot: replace (default) keeps them, replaceAll clears them.",
         ),
     ),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="Put back the snapshot that was kept just before.",
+    undo="Restore the snapshot taken just before the import.",
     usual_seconds=120,
     gives_up_seconds=3600,
     settle_seconds=2,
     interruptible=False,
     call_seconds=900,  # the portal relays the snapshot, and Convex parses it before confirmation
     reversibility=Reversibility.BY_HAND,
-    lost="Everything that was written to Convex since the snapshot was taken.",
+    lost="All data written to Convex since the snapshot was taken.",
 )
 PAUSE = Action(
     name="pause",
@@ -104,26 +107,28 @@ PAUSE = Action(
     parameters=(),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Let the deployment go on.",
+    undo="Resume the deployment.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=2,
     inverse="unpause",
     reversibility=Reversibility.AUTOMATIC,
 )
-UNPAUSE = replace(PAUSE, name="unpause", title="Let the deployment go on", undo="Pause it again.", inverse="pause")
+UNPAUSE = replace(
+    PAUSE, name="unpause", title="Resume the deployment", undo="Pause the deployment again.", inverse="pause"
+)
 DESIRED_STATE_BY_ACTION = {PAUSE.name: pause.PAUSED, UNPAUSE.name: pause.RUNNING}
 QUERY_CHECK = Check(
     "query",
-    "Ask a public query function",
+    "Run a public query function",
     (
         Parameter("function", "Function", help="users:getUserByClerkId"),
         Parameter("args", "Arguments", kind="json", required=False),
-        Parameter("equals", "Value it must give", kind="json", required=False),
-        Parameter("contains", "Text in the value", required=False),
+        Parameter("equals", "Expected value", kind="json", required=False),
+        Parameter("contains", "Value contains", required=False),
     ),
 )
-HEALTH_CHECK = Check("health", "The deployment answers")
+HEALTH_CHECK = Check("health", "Deployment health")
 
 
 class Convex(Provider):
@@ -133,20 +138,20 @@ class Convex(Provider):
     name = "Convex"
     settings = (
         Field("deployment", "Deployment", placeholder="happy-animal-123"),
-        Field("version_query", "Query that tells the commit", required=False, placeholder="version:current"),
+        Field("version_query", "Version query", required=False, placeholder="version:current"),
         Field("pipeline", "Pipeline", required=False, placeholder="owner/repository/deploy-convex.yml"),
-        Field("pipeline_ref", "Branch of the pipeline", required=False, placeholder="main"),
+        Field("pipeline_ref", "Pipeline branch", required=False, placeholder="main"),
         Field(
             "pipeline_url",
-            "Address of GitHub's API",
+            "GitHub API URL",
             required=False,
             kind="url",
-            help="Only for a GitHub Enterprise Server: https://github.example.com/api/v3",
+            help="GitHub Enterprise Server only, for example https://github.example.com/api/v3",
         ),
     )
     credentials = (
-        Field("deploy_key", "Deploy key", help="Of the production deployment: prod:…"),
-        Field("pipeline_token", "GitHub token", required=False, help="May run workflows: Actions, read and write."),
+        Field("deploy_key", "Deploy key", help="The production deploy key (prod:…)."),
+        Field("pipeline_token", "GitHub token", required=False, help="Requires read and write permission for Actions."),
     )
     actions = (REDEPLOY, EXPORT, IMPORT, PAUSE, UNPAUSE)
     checks = (QUERY_CHECK, HEALTH_CHECK)
@@ -168,7 +173,7 @@ class Convex(Provider):
         if call.action == REDEPLOY.name:
             return [error for error in (redeploy.get_commit_error(parameters["commit"]),) if error]
         if call.action == IMPORT.name and not parameters["snapshot"].isdecimal():
-            return [f"“{sanitise_text(parameters['snapshot'])}” is not a snapshot: its name has only digits."]
+            return [f"Invalid snapshot ID “{sanitise_text(parameters['snapshot'])}”: expected digits only."]
         return ()
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
@@ -189,7 +194,8 @@ class Convex(Provider):
         if call.action == EXPORT.name:
             return snapshots.observe_export(access, attempt)
         return Observation(
-            ObservedState.UNREADABLE, "Which import is ours cannot be told: look at the imports in Convex."
+            ObservedState.UNREADABLE,
+            "Could not identify this step's import. Check the imports in the Convex dashboard.",
         )
 
     @always_returns_outcome
@@ -242,11 +248,9 @@ class Convex(Provider):
         except snapshot_import.ImportAbortedError as error:
             refusals = [error.outcome.message]
         backup_text = (
-            "A snapshot that an earlier step of this run makes (export_snapshot); nothing is imported without it."
+            "A snapshot taken by an earlier export_snapshot step in this run. The import does not start without one."
         )
-        loss_text = (
-            f"Everything written to Convex since {created_at:%Y-%m-%d %H:%M} UTC, in every table of the snapshot."
-        )
+        loss_text = f"All data written to Convex since {created_at:%Y-%m-%d %H:%M} UTC, in every table in the snapshot."
         return DestructivePreview(
             loss_text, backup_text, lost_from=created_at, lost_until=datetime.now(UTC), refusals=refusals
         )
@@ -254,11 +258,13 @@ class Convex(Provider):
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what each action leaves unchanged."""
         if call.action == REDEPLOY.name:
-            return ("Data, environment variables and scheduled functions stay as they are.",)
+            return ("Data, environment variables and scheduled functions are not affected.",)
         if call.action == IMPORT.name:
-            return ("Code, environment variables, scheduled functions and stored files stay as they are.",)
+            return ("Code, environment variables, scheduled functions and stored files are not affected.",)
         if call.action == PAUSE.name:
-            return ("Scheduled functions wait and run when it goes on; cron jobs of that time are skipped.",)
+            return (
+                "Scheduled functions run after the deployment resumes. Cron jobs due during the pause are skipped.",
+            )
         return ()
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:

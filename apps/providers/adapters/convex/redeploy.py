@@ -31,7 +31,7 @@ def get_commit_error(commit: str) -> str:
     return (
         ""
         if _COMMIT_RE.match(commit)
-        else f"“{sanitise_text(commit)}” is not a commit: write 7 to 40 hex digits in lower case."
+        else f"Invalid commit SHA “{sanitise_text(commit)}”: expected 7 to 40 lowercase hex digits."
     )
 
 
@@ -39,7 +39,7 @@ def get_workflow_path(access: ConnectionConfig) -> str:
     """Return the workflow's API path. Raises ProviderError if no pipeline is configured."""
     match = _PIPELINE_RE.match(access.settings.get("pipeline", "").strip())
     if not match or ".." in match.groups():
-        raise ProviderError("The connection names no pipeline: write owner/repository/workflow.yml.")
+        raise ProviderError("The connection has no valid pipeline. Use the format owner/repository/workflow.yml.")
     owner, repository, name = match.groups()
     return f"/repos/{owner}/{repository}/actions/workflows/{name}"
 
@@ -48,11 +48,11 @@ def get_running_commit(access: ConnectionConfig) -> str:
     """Return the commit that the deployment reports. Raises ProviderError."""
     function_name = access.settings.get("version_query", "").strip()
     if not function_name:
-        raise ProviderError("The connection names no query function that tells the commit (“version_query”).")
+        raise ProviderError("The connection has no version query (“version_query”).")
     value: Any = client.run_query(API, access, function_name)
     commit = dig(value, "commit") if isinstance(value, dict) else value
     if not isinstance(commit, str) or not _COMMIT_RE.match(commit.lower()):
-        raise ProviderError(f"{function_name} does not tell a commit: it gives “{sanitise_text(value)}”.")
+        raise ProviderError(f"{function_name} returned “{sanitise_text(value)}”; expected a commit SHA.")
     return commit.lower()
 
 
@@ -63,9 +63,9 @@ def observe_commit(access: ConnectionConfig, commit: str) -> Observation:
     observed_state = ObservedState.DESIRED if is_running else ObservedState.OTHER
     return Observation(
         observed_state,
-        f"Convex runs the commit {running_commit[:12]}.",
-        {"commit": running_commit},
-        {"commit": running_commit},
+        f"Convex is running commit {running_commit[:12]}.",
+        identity={"commit": running_commit},
+        readings={"commit": running_commit},
     )
 
 
@@ -81,10 +81,10 @@ def dispatch_pipeline(access: ConnectionConfig, attempt: AttemptContext, commit:
     payload: Any = response.json() if response.body.strip() else {}
     if not isinstance(payload, dict) or "error" in payload or "message" in payload:
         return ambiguous_outcome(
-            f"The pipeline answered {response.status}, but did not confirm that it was started.", response
+            f"GitHub returned {response.status} but did not confirm that the pipeline started.", response
         )
     run_url = dig(payload, "html_url")
-    message = f"The pipeline was started for {commit}; it deploys when it comes to it."
+    message = f"Pipeline triggered for {commit}. The deployment is pending."
     return Outcome(
         OutcomeKind.SUCCEEDED, message, status=response.status, external_url=run_url if isinstance(run_url, str) else ""
     )

@@ -72,9 +72,9 @@ def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot
         return classify_error_response(response, "confirm the import", API.extract_error_text(access, response))
     if dig(response.json() if response.body.strip() else None, "error") is not None:
         return ambiguous_outcome(
-            f"Convex answered {response.status} with an error to the confirmation of the import.", response
+            f"Convex returned {response.status} with an error when confirming the import.", response
         )
-    message = f"Convex puts back the snapshot {snapshot_id} (import {sanitise_text(import_id)})."
+    message = f"Convex is restoring snapshot {snapshot_id} (import {sanitise_text(import_id)})."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"import": import_id})
 
 
@@ -91,18 +91,16 @@ def download_snapshot(
     try:
         response = http_client.send(request, limits)
     except ResponseTooLargeError:
-        message = (
-            f"The snapshot is larger than {MAX_SNAPSHOT_BYTES // 1024 // 1024} MB, more than one call can carry. "
-            "Nothing was "
-        )
+        message = f"The snapshot exceeds the {MAX_SNAPSHOT_BYTES // 1024 // 1024} MB limit. Nothing was changed. "
         raise ImportAbortedError(
-            rejected_outcome(f"{message}changed; run `npx convex import` as an allowed command.")
+            rejected_outcome(f"{message} Run `npx convex import` as an allowed command instead.")
         ) from None
     except http_client.ResponseLostError as error:
-        raise ProviderError(f"The snapshot could not be fetched: {error}") from None  # a read, so nothing changed
+        raise ProviderError(f"Could not download the snapshot: {error}") from None  # a read, so nothing changed
+    # Every ZIP file starts with "PK".
     if not response.ok or not response.body.startswith(b"PK"):
         error_text = "" if response.ok else API.extract_error_text(access, response)
-        failure_message = f"The snapshot {snapshot_id} cannot be fetched: Convex answered {response.status}" + (
+        failure_message = f"Could not download snapshot {snapshot_id}: Convex returned {response.status}" + (
             f" (“{error_text}”)" if error_text else ""
         )
         raise ImportAbortedError(rejected_outcome(f"{failure_message}. Nothing was changed.", response=response))
@@ -151,10 +149,9 @@ def _require_recent_backup(access: ConnectionConfig, attempt: AttemptContext, sn
     max_age_minutes = snapshots.MAX_BACKUP_AGE_MINUTES
     if backup is None or backup.timestamp_ns == snapshot_id or not backup.is_backup_for(attempt.run_started_at):
         message = (
-            f"This run has made no snapshot in the last {max_age_minutes:g} minutes to come back to. "
-            "Nothing was changed; "
+            f"This run has not taken a backup snapshot in the last {max_age_minutes:g} minutes. Nothing was changed. "
         )
-        raise ImportAbortedError(rejected_outcome(f"{message}let “export_snapshot” make one first."))
+        raise ImportAbortedError(rejected_outcome(f"{message} Run “export_snapshot” first."))
 
 
 def _upload_snapshot(
@@ -163,7 +160,7 @@ def _upload_snapshot(
     """Upload the file in parts and return the import ID. The import has no effect until it is confirmed."""
     token = dig(_post_upload_step(access, attempt, "start_upload", deadline, b""), "uploadToken")
     if not isinstance(token, str):
-        raise ProviderError("Convex opened no upload.")
+        raise ProviderError("Convex did not return an upload token.")
     part_tokens, offsets = [], range(0, len(content), PART_BYTES)
     for part_number, offset in enumerate(offsets, 1):
         attempt.progress.report(f"Uploading part {part_number} of {len(offsets)}")
@@ -174,7 +171,7 @@ def _upload_snapshot(
     payload = {"import": {"mode": mode, "format": "zip"}, "uploadToken": token, "partTokens": part_tokens}
     import_id = dig(_post_upload_step(access, attempt, "finish_upload", deadline, payload), "importId")
     if not isinstance(import_id, str):
-        raise ProviderError("Convex named no import.")
+        raise ProviderError("Convex did not return an import ID.")
     return import_id
 
 
@@ -202,7 +199,7 @@ def _post_upload_step(
     try:
         response = http_client.send(request, Limits(max(deadline - time.monotonic(), 0.1)), permit=attempt.permit)
     except http_client.ResponseLostError as error:
-        raise ImportAbortedError(_build_unconfirmed_outcome(f"Uploading the snapshot broke off: {error}")) from None
+        raise ImportAbortedError(_build_unconfirmed_outcome(f"The snapshot upload was interrupted: {error}")) from None
     if not response.ok:
         raise ImportAbortedError(_classify_upload_failure(access, response, step))
     return response.json()
@@ -220,22 +217,23 @@ def _wait_until_confirmable(access: ConnectionConfig, attempt: AttemptContext, i
         if state["state"] == "failed":
             raise ImportAbortedError(
                 rejected_outcome(
-                    f"Convex cannot import it: “{sanitise_text(state.get('error_message'))}”. Nothing was changed."
+                    f"Convex could not import the snapshot: “{sanitise_text(state.get('error_message'))}”. "
+                    "Nothing was changed."
                 )
             )
-        attempt.progress.report(sanitise_text(state.get("progress_message") or "Convex reads the snapshot"))
+        attempt.progress.report(sanitise_text(state.get("progress_message") or "Convex is parsing the snapshot"))
         if stop_reason := attempt.progress.get_stop_reason():
             raise ImportAbortedError(_build_unconfirmed_outcome(stop_reason))
         if time.monotonic() + POLL_SECONDS > deadline:
-            raise ImportAbortedError(
-                _build_unconfirmed_outcome("Convex was still reading the snapshot when the time was over.")
-            )
+            raise ImportAbortedError(_build_unconfirmed_outcome("Timed out waiting for Convex to parse the snapshot."))
         time.sleep(POLL_SECONDS)
 
 
 def _classify_upload_failure(access: ConnectionConfig, response: Response, step: str) -> Outcome:
     """Classify a failed upload step. Uploads change nothing, so the outcome is never ambiguous."""
-    outcome = classify_error_response(response, f"take the upload ({step})", API.extract_error_text(access, response))
+    outcome = classify_error_response(
+        response, f"upload the snapshot ({step})", API.extract_error_text(access, response)
+    )
     return _build_unconfirmed_outcome(outcome.message) if outcome.kind is OutcomeKind.AMBIGUOUS else outcome
 
 

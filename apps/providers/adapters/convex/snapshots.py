@@ -56,10 +56,10 @@ def get_latest_export(access: ConnectionConfig) -> Export | None:
         return None
     state = dig(payload, "state")
     if not isinstance(state, str):
-        raise ProviderError("Convex tells of the newest export without its state.")
+        raise ProviderError("Convex returned the latest export without a state.")
     timestamp_ns = client.parse_int64(dig(payload, "start_ts"))
     if state == "completed" and timestamp_ns is None:
-        raise ProviderError("Convex tells of a completed export without its time.")
+        raise ProviderError("Convex returned a completed export without a timestamp.")
     return Export(state, timestamp_ns)
 
 
@@ -71,14 +71,14 @@ def request_export(access: ConnectionConfig, attempt: AttemptContext, *, include
     )
     if not response.ok:
         if dig(_parse_json_or_none(response), "code") == "ExportInProgress":
-            message = "An export is under way already; it is looked at again. Nothing was changed."
+            message = "Another export is in progress. Nothing was changed. The request will be retried."
             return Outcome(
                 OutcomeKind.RETRY_LATER, message, status=response.status, retry_after_seconds=10, retryable=True
             )
-        return classify_error_response(response, "make a snapshot", API.extract_error_text(access, response))
+        return classify_error_response(response, "create a snapshot", API.extract_error_text(access, response))
     if response.body.strip() and response.json() not in (None, {}):
-        return ambiguous_outcome(f"Convex answered {response.status}, but did not confirm the export.", response)
-    return Outcome(OutcomeKind.SUCCEEDED, "Convex makes a snapshot.", status=response.status)
+        return ambiguous_outcome(f"Convex returned {response.status} but did not confirm the export.", response)
+    return Outcome(OutcomeKind.SUCCEEDED, "Convex is creating a snapshot.", status=response.status)
 
 
 def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
@@ -88,25 +88,25 @@ def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> 
     """
     export = get_latest_export(access)
     if export is None:
-        return Observation(ObservedState.OTHER, "This deployment was never exported.", CONSTANT_IDENTITY)
+        return Observation(ObservedState.OTHER, "This deployment has no snapshots.", CONSTANT_IDENTITY)
     readings = {"snapshot": str(export.timestamp_ns or 0)}
     if export.state in RUNNING_STATES:
         return Observation(
-            ObservedState.OTHER, "An export is under way.", CONSTANT_IDENTITY, readings, in_progress=True
+            ObservedState.OTHER, "An export is in progress.", CONSTANT_IDENTITY, readings, in_progress=True
         )
     if export.state != "completed":
         return Observation(
-            ObservedState.OTHER, f"The newest export is {sanitise_text(export.state)}.", CONSTANT_IDENTITY, readings
+            ObservedState.OTHER, f"Latest export status: {sanitise_text(export.state)}.", CONSTANT_IDENTITY, readings
         )
     baseline = attempt.baseline_readings if attempt else None
     if baseline is not None and (export.timestamp_ns or 0) > int(baseline.get("snapshot", 0)):
-        return Observation(ObservedState.DESIRED, f"{describe_export(export)} is there.", CONSTANT_IDENTITY, readings)
-    message = f"{describe_export(export)} was there before this step, which makes one of its own."
+        return Observation(ObservedState.DESIRED, f"{describe_export(export)} is ready.", CONSTANT_IDENTITY, readings)
+    message = f"{describe_export(export)} predates this step. The step creates a new snapshot."
     return Observation(ObservedState.OTHER, message, CONSTANT_IDENTITY, readings)
 
 
 def describe_export(export: Export) -> str:
-    return f"The snapshot {export.timestamp_ns} of {export.created_at:%Y-%m-%d %H:%M} UTC"
+    return f"Snapshot {export.timestamp_ns} ({export.created_at:%Y-%m-%d %H:%M} UTC)"
 
 
 def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, Any]:
@@ -118,20 +118,20 @@ def verify_latest_import(access: ConnectionConfig) -> Verification:
     """Verify the most recently started import, because no marker identifies the portal's own."""
     imports = client.run_system_query(access, "_system/cli/queryImport:list")
     if not isinstance(imports, list) or not imports:
-        return Verification(VerificationStatus.NOT_YET, "Convex lists no import yet.")
+        return Verification(VerificationStatus.NOT_YET, "Convex has not listed the import yet.")
     latest_import = max(imports, key=lambda entry: float(dig(entry, "_creationTime") or 0))
     state = _parse_import_state(latest_import)
     if state["state"] == "completed":
         row_count = client.parse_int64(state.get("num_rows_written"))
-        message = f"The import is completed: {row_count if row_count is not None else 'all'} documents were written."
+        message = f"Import completed: {row_count if row_count is not None else 'all'} documents written."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
     if state["state"] == "failed":
         message = (
-            f"The import failed: “{sanitise_text(state.get('error_message'))}”. "
-            "Tables change all at once or not at all."
+            f"Import failed: “{sanitise_text(state.get('error_message'))}”. Each table is either fully "
+            "replaced or unchanged."
         )
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
-    message = sanitise_text(state.get("progress_message") or f"The import is {state['state']}.")
+    message = sanitise_text(state.get("progress_message") or f"Import status: {state['state']}.")
     return Verification(VerificationStatus.NOT_YET, message, (("running", message),))
 
 
@@ -145,5 +145,5 @@ def _parse_json_or_none(response: Response) -> Any:
 def _parse_import_state(payload: Any) -> dict[str, Any]:
     state = dig(payload, "state")
     if not isinstance(state, dict) or not isinstance(state.get("state"), str):
-        raise ProviderError("Convex tells of an import without its state.")
+        raise ProviderError("Convex returned an import without a state.")
     return state

@@ -37,15 +37,16 @@ def authenticate(access: ConnectionConfig, *, force_refresh: bool = False) -> Co
     if not access.credentials.get("private_key"):
         return access
     cache_key = _get_cache_key(access)
-    cached = _token_cache.get(cache_key, ("", 0.0, {}))
-    if force_refresh or cached[1] - time.time() < RENEWAL_MARGIN_SECONDS:
-        cached = _token_cache[cache_key] = _request_installation_token(access)
-    return _with_token(access, cached[0])
+    token, expiry_epoch, _ = _token_cache.get(cache_key, ("", 0.0, {}))
+    if force_refresh or expiry_epoch - time.time() < RENEWAL_MARGIN_SECONDS:
+        token, _, _ = _token_cache[cache_key] = _request_installation_token(access)
+    return _with_token(access, token)
 
 
 def get_token_permissions(access: ConnectionConfig) -> TokenPermissions:
     """Return the cached token's permissions by GitHub's names, or an empty mapping."""
-    return _token_cache[_get_cache_key(access)][2] if _get_cache_key(access) in _token_cache else {}
+    _, _, permissions = _token_cache.get(_get_cache_key(access), ("", 0.0, {}))
+    return permissions
 
 
 def evict_token(access: ConnectionConfig) -> None:
@@ -67,29 +68,24 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
     """Request an installation token that is scoped to the connection's repository only."""
     jwt_access = _with_token(access, _build_app_jwt(access))
     repository_path = get_repository_path(access)
-    body: dict[str, Any]
-    installation_response, body = (
-        API.read(jwt_access, f"{repository_path}/installation"),
-        {"repositories": [repository_path.rpartition("/")[2]]},
-    )
+    installation_response = API.read(jwt_access, f"{repository_path}/installation")
+    body: dict[str, Any] = {"repositories": [repository_path.rpartition("/")[2]]}
     if redirect := detect_move(installation_response):
-        installation_response, body = (
-            API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation"),
-            {"repository_ids": [int(redirect.repository_id)]},
-        )
+        installation_response = API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation")
+        body = {"repository_ids": [int(redirect.repository_id)]}
     if installation_response.status == 404:
         app_id, full_name = sanitise_text(access.settings.get("app_id")), repository_path.removeprefix("/repos/")
         raise AccessDeniedError(
-            f"The GitHub App {app_id} is not installed on {full_name}, or has another id. Install it there."
+            f"GitHub App {app_id} is not installed on {full_name}. Install the app, or check the app ID."
         )
     if not installation_response.ok:
-        raise build_read_error(jwt_access, installation_response, "The installation of the GitHub App")
+        raise build_read_error(jwt_access, installation_response, "The GitHub App installation")
     path = f"/app/installations/{dig(installation_response.json(), 'id')}/access_tokens"
     token_response = API.read(jwt_access, path, method="POST", body=body)
     if not token_response.ok:
-        raise build_read_error(jwt_access, token_response, "A token of the GitHub App's installation")
+        raise build_read_error(jwt_access, token_response, "The GitHub App installation token")
     payload = token_response.json()
-    expires_at = require_text(payload, "expires_at", expected="a token with its end")
+    expires_at = require_text(payload, "expires_at", expected="a token with an expiry time")
     permissions = dig(payload, "permissions")
     try:
         expiry_epoch = datetime.fromisoformat(expires_at).timestamp()
@@ -99,16 +95,18 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
             permissions if isinstance(permissions, dict) else {},
         )
     except ValueError:
-        raise ProviderError("GitHub gave a token whose end cannot be read.") from None
+        raise ProviderError("GitHub returned a token with an invalid expiry time.") from None
 
 
 def _build_app_jwt(access: ConnectionConfig) -> str:
     app_id = access.settings.get("app_id", "").strip()
     if not app_id:
-        raise NotSentError("A GitHub App signs in with its id and its private key: enter the app id. Nothing was sent.")
+        raise NotSentError(
+            "GitHub App authentication requires an app ID. Nothing was sent. Add the app ID to the connection."
+        )
     key = load_rsa_key(require_credential(access, "private_key", "GitHub"))
     if key is None:
-        raise NotSentError("The GitHub App's private key cannot be used. Nothing was sent; enter the whole .pem file.")
+        raise NotSentError("Invalid GitHub App private key. Nothing was sent. Paste the entire .pem file.")
     now = int(time.time())
     return sign_jwt(key, {"iat": now - JWT_BACKDATE_SECONDS, "exp": now + JWT_TTL_SECONDS, "iss": app_id})
 

@@ -41,8 +41,13 @@ def _observe_freeze(access: ConnectionConfig, call: ActionCall, *, want_frozen: 
     rulesets = _list_freeze_rulesets(access, branch)
     is_frozen = any(dig(ruleset, "enforcement") == "active" for ruleset in rulesets)
     is_absent = not rulesets
+    # These values are stored in plan baselines and compared to detect drift. Do not reword them.
     state = "frozen" if is_frozen else "free" if is_absent else "switched off"
-    labels = {"frozen": "is frozen", "free": "is not frozen", "switched off": "has a freeze that is switched off"}
+    labels = {
+        "frozen": "is frozen",
+        "free": "is not frozen",
+        "switched off": "has a freeze ruleset that is not enforced",
+    }
     observed_state = ObservedState.DESIRED if (is_frozen if want_frozen else is_absent) else ObservedState.OTHER
     return Observation(observed_state, f"{branch} {labels[state]}.", {"freeze": state})
 
@@ -63,7 +68,7 @@ def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         return outcomes.unconfirmed(response, "an active ruleset")
     html_url = str(dig(ruleset, "_links", "html", "href") or "")
     return outcomes.confirmed(
-        response, f"GitHub froze {branch}.", evidence={"ruleset": dig(ruleset, "id")}, html_url=html_url
+        response, f"Froze {branch} on GitHub.", evidence={"ruleset": dig(ruleset, "id")}, html_url=html_url
     )
 
 
@@ -72,7 +77,7 @@ def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     branch = read_prerequisite(partial(_get_target_branch, access, call))
     rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
     if not rulesets:
-        return outcomes.already_applied(f"{branch} is not frozen by us.", {})
+        return outcomes.already_applied(f"{branch} has no freeze created by the portal.", {})
     for ruleset in rulesets:
         outcome = _delete_ruleset(access, attempt, branch, dig(ruleset, "id"))
         if outcome.kind is not OutcomeKind.SUCCEEDED:
@@ -84,19 +89,22 @@ def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: s
     """Delete one ruleset. A 404 counts as success."""
     response = API.mutate(access, attempt, "DELETE", f"{get_repository_path(access)}/rulesets/{ruleset_id}")
     if response.status == 404:
-        return outcomes.already_applied(f"The freeze of {branch} was gone already.", {})
+        return outcomes.already_applied(f"The freeze on {branch} was already lifted.", {})
     if not response.ok:
-        return outcomes.classify_failure(access, response, f"lift the freeze of {branch}")
+        return outcomes.classify_failure(access, response, f"lift the freeze on {branch}")
     if response.status != 204:
-        return outcomes.unconfirmed(response, "the end of the freeze")
-    return outcomes.confirmed(response, f"GitHub lifted the freeze of {branch}.", evidence={"ruleset": ruleset_id})
+        return outcomes.unconfirmed(response, "confirmation that the freeze was lifted")
+    return outcomes.confirmed(response, f"Lifted the freeze on {branch}.", evidence={"ruleset": ruleset_id})
 
 
 def _classify_freeze_failure(access: ConnectionConfig, response: Any, branch: str) -> Outcome:
     error_text = extract_error_text(access, response)
     if response.status == 403 and "upgrade" in error_text.lower():
-        message = f"GitHub's plan has no rulesets for this private repository: “{error_text}”. {branch} was not frozen."
-        return rejected_outcome(f"{message} Upgrade to Pro or Team, or hold releases back by hand.", response=response)
+        message = (
+            f"Your GitHub plan does not include rulesets for private repositories: “{error_text}”. {branch} was "
+            "not frozen."
+        )
+        return rejected_outcome(f"{message} Upgrade to Pro or Team, or block releases manually.", response=response)
     return outcomes.classify_failure(access, response, f"freeze {branch}")
 
 
@@ -124,7 +132,7 @@ def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[Any]:
     query = {"includes_parents": "false"}
     rulesets = list(paginate(access, "/rulesets", query, subject="The rulesets"))
     if any(not isinstance(dig(ruleset, "name"), str) for ruleset in rulesets):
-        raise ProviderError("GitHub answered with something that is not a list of rulesets.")
+        raise ProviderError("Unexpected response from GitHub: expected a list of rulesets.")
     matches = [ruleset for ruleset in rulesets if dig(ruleset, "name") == get_ruleset_name(branch)]
     detailed = [
         ruleset if dig(ruleset, "enforcement") else get_json(access, f"/rulesets/{dig(ruleset, 'id')}")

@@ -25,9 +25,9 @@ from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
 BLOCKING_RULES = {
-    "non_fast_forward": "forbids force pushes",
-    "update": "lets nobody but its bypass list change the branch",
-    "pull_request": "wants every change to come by pull request",
+    "non_fast_forward": "blocks force pushes",
+    "update": "restricts updates to its bypass list",
+    "pull_request": "requires a pull request for every change",
 }
 BYPASS_MODES = ("always", "exempt")
 
@@ -40,10 +40,10 @@ def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     branch, commit = _get_target_branch(access, call), refs.resolve_commit(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        raise AccessDeniedError(f"There is no branch {branch}.")
+        raise AccessDeniedError(f"Branch {branch} not found.")
     if head_sha == commit:
         return Observation(ObservedState.DESIRED, f"{branch} is at {commit[:7]}.", {"head": head_sha})
-    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not at {commit[:7]}.", {"head": head_sha})
+    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not {commit[:7]}.", {"head": head_sha})
 
 
 def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -52,23 +52,23 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     commit = read_prerequisite(partial(refs.resolve_commit, access, call.parameters["commit"]))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
-        return rejected_outcome(f"There is no branch {branch}. Nothing was changed.")
+        return rejected_outcome(f"Branch {branch} not found. Nothing was changed.")
     if head_sha == commit:
-        return outcomes.already_applied(f"{branch} is at {commit[:7]} already.", {"branch": branch, "sha": commit})
+        return outcomes.already_applied(f"{branch} is already at {commit[:7]}.", {"branch": branch, "sha": commit})
     backup_branch = get_backup_branch_name(branch, head_sha)
     if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
         message = (
-            f"Nothing keeps {branch} as it is now ({head_sha[:7]}): the branch {backup_branch} is missing. "
-            "Nothing was changed."
+            f"{branch} has no backup at its current commit ({head_sha[:7]}): branch {backup_branch} is "
+            "missing. Nothing was changed."
         )
-        return rejected_outcome(f"{message} Run “keep_branch” right before.", needs_operator=True)
+        return rejected_outcome(f"{message} Run “keep_branch” immediately before this step.", needs_operator=True)
     body = {"sha": commit, "force": True}
     path = f"{get_repository_path(access)}/git/refs/heads/{quote(branch)}"
     response = API.mutate(access, attempt, "PATCH", path, body=body)
     success_message = (
-        f"GitHub set {branch} from {head_sha[:7]} back to {commit[:7]}. {backup_branch} keeps what was there."
+        f"Reset {branch} from {head_sha[:7]} to {commit[:7]}. The previous commits are saved in {backup_branch}."
     )
-    operation = f"set {branch} back to {commit[:7]} by force (is the branch protected?)"
+    operation = f"force-reset {branch} to {commit[:7]} (the branch may be protected)"
     return outcomes.classify_ref_response(access, response, branch, commit, operation, success_message)
 
 
@@ -77,16 +77,17 @@ def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
     branch = _get_target_branch(access, call)
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        return DestructivePreview("", "", refusals=(f"There is no branch {branch} at GitHub.",))
+        return DestructivePreview(loses="", safety_copy="", refusals=(f"Branch {branch} not found on GitHub.",))
     try:
         commit = refs.resolve_commit(access, call.parameters["commit"])
     except AccessDeniedError as error:
-        return DestructivePreview("", "", refusals=(str(error),))
+        return DestructivePreview(loses="", safety_copy="", refusals=(str(error),))
     comparison = refs.compare(access, commit, head_sha)
     return DestructivePreview(
         loses=_describe_loss(branch, commit, head_sha, comparison),
         safety_copy=(
-            f"The branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, made by “keep_branch” before."
+            f"Branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, created by an earlier "
+            "“keep_branch” step."
         ),
         lost_from=comparison.first_commit_at if comparison.ahead else None,
         lost_until=datetime.now(UTC) if comparison.ahead else None,
@@ -100,15 +101,11 @@ def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
     for rule in _list_branch_rules(access, branch):
         rule_type = dig(rule, "type")
         if rule_type in BLOCKING_RULES and not _can_bypass(access, rule):
-            blockers.append(
-                f"A ruleset of GitHub {BLOCKING_RULES[rule_type]}: {branch} cannot be set back by this token."
-            )
-    branch_details = get_json_or_none(access, f"/branches/{quote(branch)}", subject=f"The branch {branch}")
-    return list(
-        dict.fromkeys(
-            blockers + (_list_protection_blockers(access, branch) if dig(branch_details, "protected") else [])
-        )
-    )
+            blockers.append(f"This token cannot reset {branch} because a GitHub ruleset {BLOCKING_RULES[rule_type]}.")
+    branch_details = get_json_or_none(access, f"/branches/{quote(branch)}", subject=f"Branch {branch}")
+    if dig(branch_details, "protected"):
+        blockers += _list_protection_blockers(access, branch)
+    return list(dict.fromkeys(blockers))
 
 
 def _list_branch_rules(access: ConnectionConfig, branch: str) -> list[Any]:
@@ -131,28 +128,29 @@ def _can_bypass(access: ConnectionConfig, rule: Any) -> bool:
 def _list_protection_blockers(access: ConnectionConfig, branch: str) -> list[str]:
     """Return blockers from classic branch protection. If it is unreadable, GitHub rejects the push later."""
     try:
-        body = get_json_or_none(access, f"/branches/{quote(branch)}/protection", subject=f"The protection of {branch}")
+        body = get_json_or_none(
+            access, f"/branches/{quote(branch)}/protection", subject=f"Branch protection for {branch}"
+        )
     except AccessDeniedError:
         return []
     if dig(body, "lock_branch", "enabled"):
-        return [f"{branch} is locked by branch protection: nobody may push to it."]
+        return [f"{branch} is locked by branch protection. All pushes are blocked."]
     if body is None or dig(body, "allow_force_pushes", "enabled"):
         return []
-    return [
-        f"Branch protection of {branch} forbids force pushes. An administrator of the repository has to allow them."
-    ]
+    return [f"Branch protection blocks force pushes to {branch}. Ask a repository administrator to allow them."]
 
 
 def _describe_loss(branch: str, commit: str, head_sha: str, comparison: refs.Comparison) -> str:
     if comparison.status == "identical":
-        return f"Nothing: {branch} is at {commit[:7]} already."
+        return f"None: {branch} is already at {commit[:7]}."
     if not comparison.ahead:
-        return f"No commit: {commit[:7]} comes after what {branch} has now."
+        return f"No commits: {commit[:7]} is ahead of {branch}."
     commit_count = "1 commit" if comparison.ahead == 1 else f"{comparison.ahead} commits"
     message = (
-        f"{commit_count} of {branch} after {commit[:7]}, up to {head_sha[:7]}; tell everybody who has fetched them."
+        f"{commit_count} on {branch} after {commit[:7]}, up to {head_sha[:7]}. Notify anyone who has fetched "
+        "the branch."
     )
-    return f"{message} {comparison.behind} other commits come in." if comparison.behind else message
+    return f"{message} The reset also adds {comparison.behind} other commits." if comparison.behind else message
 
 
 def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:

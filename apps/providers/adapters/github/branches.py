@@ -34,15 +34,17 @@ def _observe_branch_from_source(
     branch, source = call.parameters["branch"], call.parameters["source"]
     source_sha, head_sha = refs.resolve_commit(access, source), refs.get_head_sha(access, branch)
     if not head_sha:
-        summary = f"There is no branch {branch} yet; {source} is {source_sha[:7]}."
+        summary = f"Branch {branch} does not exist yet. {source} is at {source_sha[:7]}."
         return Observation(ObservedState.OTHER, summary, {"branch": "absent", "source": source_sha})
     comparison = refs.compare(access, source_sha, head_sha)
     if comparison.status in ("identical", "ahead"):
-        ahead_note = f", with {comparison.ahead} commits on top" if comparison.ahead else ""
+        ahead_note = f", plus {comparison.ahead} newer commits" if comparison.ahead else ""
         return Observation(
-            ObservedState.DESIRED, f"{branch} begins at {source} ({source_sha[:7]}){ahead_note}.", {"branch": head_sha}
+            ObservedState.DESIRED,
+            f"{branch} is based on {source} ({source_sha[:7]}){ahead_note}.",
+            {"branch": head_sha},
         )
-    summary = f"{branch} is there already, but at {head_sha[:7]}, which does not come from {source} ({source_sha[:7]})."
+    summary = f"{branch} already exists at {head_sha[:7]} and is not based on {source} ({source_sha[:7]})."
     return Observation(ObservedState.OTHER, summary, {"branch": head_sha, "source": source_sha})
 
 
@@ -56,24 +58,22 @@ def _observe_backup(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     branch = _get_target_branch(access, call)
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        raise AccessDeniedError(f"There is no branch {branch}, so there is nothing to keep.")
+        raise AccessDeniedError(f"Cannot back up {branch}: branch not found.")
     backup_branch = get_backup_branch_name(branch, head_sha)
     if refs.get_head_sha(access, backup_branch) == head_sha:
         return Observation(
             ObservedState.DESIRED,
-            f"{branch} as it is now ({head_sha[:7]}) is kept as {backup_branch}.",
+            f"{branch} ({head_sha[:7]}) is backed up as {backup_branch}.",
             {"head": head_sha},
         )
-    return Observation(
-        ObservedState.OTHER, f"{branch} as it is now ({head_sha[:7]}) is not kept yet.", {"head": head_sha}
-    )
+    return Observation(ObservedState.OTHER, f"{branch} ({head_sha[:7]}) is not backed up yet.", {"head": head_sha})
 
 
 def _create_backup(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     branch = read_prerequisite(partial(_get_target_branch, access, call))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
-        return rejected_outcome(f"There is no branch {branch}, so there is nothing to keep. Nothing was changed.")
+        return rejected_outcome(f"Cannot back up {branch}: branch not found. Nothing was changed.")
     return _create_branch(
         access, attempt, get_backup_branch_name(branch, head_sha), head_sha, f"{branch} ({head_sha[:7]})"
     )
@@ -85,9 +85,9 @@ def _create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: st
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/git/refs", body=body)
     if response.status == 422 and "already exists" in extract_error_text(access, response).lower():
         return _classify_existing_branch(access, branch, sha)
-    operation = f"make the branch {branch} from {source}"
+    operation = f"create branch {branch} from {source}"
     return outcomes.classify_ref_response(
-        access, response, branch, sha, operation, f"GitHub made the branch {branch} from {source}."
+        access, response, branch, sha, operation, f"Created branch {branch} from {source}."
     )
 
 
@@ -95,11 +95,9 @@ def _classify_existing_branch(access: ConnectionConfig, branch: str, sha: str) -
     """Handle "Reference already exists": success if it is at the commit, otherwise an operator decides."""
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if head_sha == sha:
-        return outcomes.already_applied(
-            f"The branch {branch} is there already, at {sha[:7]}.", {"branch": branch, "sha": sha}
-        )
-    message = f"GitHub has a branch {branch} already, at {head_sha[:7]} and not at {sha[:7]}. It was left as it is."
-    return rejected_outcome(f"{message} Choose another name, or look what is on it.", needs_operator=True)
+        return outcomes.already_applied(f"Branch {branch} already exists at {sha[:7]}.", {"branch": branch, "sha": sha})
+    message = f"Branch {branch} already exists at {head_sha[:7]} instead of {sha[:7]} and was not changed."
+    return rejected_outcome(f"{message} Choose another name, or review the existing branch.", needs_operator=True)
 
 
 def _observe_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -107,13 +105,13 @@ def _observe_restore_branch(access: ConnectionConfig, call: ActionCall, attempt:
     commit = refs.resolve_commit(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        summary = f"There is no branch {branch} yet; it would have the files of {commit[:7]}."
+        summary = f"Branch {branch} does not exist yet. It will be created with the contents of {commit[:7]}."
         return Observation(ObservedState.OTHER, summary, {"branch": "absent", "commit": commit})
     if refs.get_tree_sha(access, head_sha) == refs.get_tree_sha(access, commit):
         return Observation(
-            ObservedState.DESIRED, f"{branch} has exactly the files of {commit[:7]}.", {"branch": head_sha}
+            ObservedState.DESIRED, f"{branch} matches the contents of {commit[:7]}.", {"branch": head_sha}
         )
-    summary = f"{branch} is there already, at {head_sha[:7]}, with other files than {commit[:7]}."
+    summary = f"{branch} already exists at {head_sha[:7]}, and its contents differ from {commit[:7]}."
     return Observation(ObservedState.OTHER, summary, {"branch": head_sha, "commit": commit})
 
 
@@ -127,22 +125,22 @@ def _create_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: 
     base = read_prerequisite(partial(refs.get_production_branch, access))
     base_sha = read_prerequisite(partial(refs.get_head_sha, access, base))
     if not base_sha:
-        return rejected_outcome(f"There is no branch {base} to build on. Nothing was changed.")
+        return rejected_outcome(f"Base branch {base} not found. Nothing was changed.")
     tree = read_prerequisite(partial(refs.get_tree_sha, access, commit))
     if read_prerequisite(partial(refs.get_head_sha, access, branch)):
         error_message = (
-            f"GitHub has a branch {branch} already, with other files than {commit[:7]}. Nothing was changed."
+            f"Branch {branch} already exists, and its contents differ from {commit[:7]}. Nothing was changed."
         )
         return rejected_outcome(f"{error_message} Choose another name.", needs_operator=True)
-    message = f"Go back to the state of {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
+    message = f"Roll back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
     body = {"message": message, "tree": tree, "parents": [base_sha]}
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/git/commits", body=body)
     if not response.ok:
-        return outcomes.classify_failure(access, response, f"make a commit with the files of {commit[:7]}")
+        return outcomes.classify_failure(access, response, f"create a commit with the contents of {commit[:7]}")
     new_commit = response.json()
     if not isinstance(sha := dig(new_commit, "sha"), str) or dig(new_commit, "tree", "sha") != tree:
         return outcomes.unconfirmed(response, "the commit")
-    return _create_branch(access, attempt, branch, sha, f"{base}, with the files of {commit[:7]}")
+    return _create_branch(access, attempt, branch, sha, f"{base} with the contents of {commit[:7]}")
 
 
 def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:

@@ -38,7 +38,7 @@ def get_repository_path(access: ConnectionConfig) -> str:
     """Return the API path of the connection's repository. Raises ProviderError for an invalid name."""
     full_name = access.settings.get("repository", "").strip()
     if not (match := _REPOSITORY_RE.match(full_name)) or match[2] in (".", ".."):
-        raise AccessDeniedError(f"“{sanitise_text(full_name)}” cannot be a GitHub repository: write owner/name.")
+        raise AccessDeniedError(f"Invalid GitHub repository “{sanitise_text(full_name)}”: expected owner/name.")
     return f"/repos/{full_name}"
 
 
@@ -47,17 +47,14 @@ def get_ref_name_error(name: Any) -> str:
     ref_name = str(name)
     if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
         return ""
-    return (
-        f"“{sanitise_text(ref_name)}” cannot be the name of a branch or tag: use letters, digits, “/”, “.”, "
-        "“_” and “-”."
-    )
+    return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
 def get_sha_error(sha: Any, min_length: int = 7) -> str:
     """Return an error message for an invalid commit SHA, or an empty string."""
     if re.fullmatch(rf"[0-9a-f]{{{min_length},40}}", str(sha)):
         return ""
-    return f"“{sanitise_text(sha)}” cannot be a commit: write {min_length} to 40 hex digits."
+    return f"Invalid commit SHA “{sanitise_text(sha)}”: expected {min_length} to 40 hex digits."
 
 
 def get_rate_limit_delay(response: Response) -> float | None:
@@ -97,12 +94,10 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
 def get_permission_hint(response: Response) -> str:
     """Return a sentence about the missing permission or SSO authorisation, or an empty string."""
     if "required" in (sso_header := response.headers.get("x-github-sso", "")):
-        return (
-            f" The organisation wants the token to be authorised for its single sign-on ({sanitise_text(sso_header)})."
-        )
+        return f" The token must be authorised for the organisation's single sign-on ({sanitise_text(sso_header)})."
     required = response.headers.get("x-accepted-github-permissions", "")
     if response.status in (403, 404) and required:
-        return f" The token needs {sanitise_text(required)}."
+        return f" Required token permissions: {sanitise_text(required)}."
     required = response.headers.get("x-accepted-oauth-scopes", "")
     return (
         f" The token needs one of these scopes: {sanitise_text(required)}."
@@ -114,9 +109,9 @@ def get_permission_hint(response: Response) -> str:
 class RepositoryMovedError(AccessDeniedError):
     """The repository was renamed or transferred, and GitHub redirected to its ID."""
 
-    def __init__(self, number: str) -> None:
-        super().__init__("The repository was renamed or transferred, and GitHub does not tell its new name.")
-        self.repository_id = number
+    def __init__(self, repository_id: str) -> None:
+        super().__init__("The repository was renamed or transferred, and GitHub did not return the new name.")
+        self.repository_id = repository_id
 
 
 def detect_move(response: Response) -> RepositoryMovedError | None:
@@ -132,12 +127,12 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     limit_seconds = get_rate_limit_delay(response)
     if limit_seconds is not None:
         return ProviderError(
-            f"{subject} could not be read: GitHub's rate limit is used up for {limit_seconds:.0f} seconds."
+            f"{subject} could not be read: GitHub rate limit exceeded. Try again in {limit_seconds:.0f} seconds."
         )
     error_text = extract_error_text(access, response)
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 400 <= response.status < 500 and response.status not in (408, 409, 425, 429)
-    message = f"{subject} could not be read: GitHub answered {response.status}.{detail}{get_permission_hint(response)}"
+    message = f"{subject} could not be read: GitHub returned {response.status}.{detail}{get_permission_hint(response)}"
     return (AccessDeniedError if is_permanent else ProviderError)(message)
 
 
@@ -172,7 +167,7 @@ def paginate(access: ConnectionConfig, path: str, query: Query, key: str = "", s
         body = response.json()
         entries = dig(body, key) if key else body
         if not isinstance(entries, list):
-            raise ProviderError(f"GitHub answered with something that is not a list when asked for {subject or path}.")
+            raise ProviderError(f"{subject or path} could not be read: GitHub did not return a list.")
         yield from entries
         if 'rel="next"' not in response.headers.get("link", ""):
             return
@@ -184,9 +179,9 @@ def get_graphql_config(access: ConnectionConfig) -> ConnectionConfig:
     return ConnectionConfig(base_url or access.base_url, access.settings, access.credentials, access.name)
 
 
-def require_text(body: Any, *path: str | int, expected: str = "an answer") -> str:
+def require_text(body: Any, *path: str | int, expected: str = "a non-empty value") -> str:
     """Return the non-empty string at `path`. Raises ProviderError, so a missing value never passes as valid."""
     text = dig(body, *path)
     if not isinstance(text, str) or not text:
-        raise ProviderError(f"GitHub answered with something that is not {expected}.")
+        raise ProviderError(f"Unexpected response from GitHub: expected {expected}.")
     return text

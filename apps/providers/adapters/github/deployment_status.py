@@ -28,26 +28,24 @@ def get_latest_deployment(access: ConnectionConfig, environment: str, commit: st
 
     GitHub does not document the list order, so the highest ID wins. The commit filter is applied locally.
     """
-    deployments = list(
-        paginate(access, "/deployments", {"environment": environment}, subject="The list of deployments")
-    )
+    deployments = list(paginate(access, "/deployments", {"environment": environment}, subject="The deployment list"))
     matches = [deployment for deployment in deployments if not commit or str(dig(deployment, "sha")).startswith(commit)]
     if any(not isinstance(dig(deployment, "id"), int) for deployment in deployments):
-        raise ProviderError("GitHub answered with something that is not a list of deployments.")
+        raise ProviderError("Unexpected response from GitHub: expected a list of deployments.")
     if not matches:
         commit_note = f" of {commit[:7]}" if commit else ""
-        raise AccessDeniedError(f"GitHub knows no deployment{commit_note} to {environment}.")
+        raise AccessDeniedError(f"No deployment{commit_note} to {environment} found on GitHub.")
     return max(matches, key=lambda deployment: dig(deployment, "id"))
 
 
 def get_latest_state(access: ConnectionConfig, deployment: Any) -> str:
     """Return the state of a deployment's latest status, or “none”. Raises ProviderError."""
     path = f"/deployments/{dig(deployment, 'id')}/statuses"
-    statuses = list(paginate(access, path, {}, subject="The statuses of a deployment"))
+    statuses = list(paginate(access, path, {}, subject="The deployment statuses"))
     if not statuses:
         return "none"
     return refs.require_text(
-        max(statuses, key=lambda status: dig(status, "id") or 0), "state", expected="a deployment's status"
+        max(statuses, key=lambda status: dig(status, "id") or 0), "state", expected="a deployment status"
     )
 
 
@@ -55,7 +53,9 @@ def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     deployment = get_latest_deployment(access, call.parameters["environment"], call.parameters.get("commit") or "")
     state = get_latest_state(access, deployment)
     observed_state = ObservedState.DESIRED if state == call.parameters["state"] else ObservedState.OTHER
-    message = f"The deployment of {str(dig(deployment, 'sha'))[:7]} to {call.parameters['environment']} is: {state}."
+    message = (
+        f"Deployment of {str(dig(deployment, 'sha'))[:7]} to {call.parameters['environment']} has status “{state}”."
+    )
     return Observation(observed_state, message, {"deployment": dig(deployment, "id"), "state": state})
 
 
@@ -69,10 +69,10 @@ def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     path = f"{get_repository_path(access)}/deployments/{dig(deployment, 'id')}/statuses"
     response = API.mutate(access, attempt, "POST", path, body=body)
     if not response.ok:
-        return outcomes.classify_failure(access, response, f"set the deployment to {environment} to “{state}”")
+        return outcomes.classify_failure(access, response, f"set the {environment} deployment status to “{state}”")
     if dig(response.json(), "state") != state:
         return outcomes.unconfirmed(response, f"the status “{state}”")
-    message = f"GitHub shows the deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} as “{state}”."
+    message = f"Marked the deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} as “{state}” on GitHub."
     return outcomes.confirmed(response, message, evidence={"deployment": dig(deployment, "id")})
 
 

@@ -46,8 +46,8 @@ def get_status_error(status: Any) -> str:
     if _normalize_status(status) in STATE_BY_STATUS_NAME:
         return ""
     return (
-        f"GitHub knows no status “{sanitise_text(status)}”. "
-        f"An issue there is {', '.join(STATE_LABELS[:-1])} or {STATE_LABELS[-1]}."
+        f"Unknown GitHub issue status “{sanitise_text(status)}”. Use {', '.join(STATE_LABELS[:-1])} or "
+        f"{STATE_LABELS[-1]}."
     )
 
 

@@ -41,11 +41,11 @@ from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 
 TERMINOLOGY = trackers.TrackerHelpTexts(
     name="GitHub",
-    issue="Its number, such as 12.",
-    assignee="The person's name at GitHub. An e-mail address is written into the text.",
+    issue="The issue number, such as 12.",
+    assignee="A GitHub username. An email address is added to the description instead.",
     status=f"One of: {', '.join(issue_states.STATE_LABELS)}.",
-    first_status="Open when empty.",
-    labels="Names of labels; GitHub makes those that there are not yet.",
+    first_status="Defaults to open.",
+    labels="Label names. GitHub creates any that do not exist.",
 )
 ACTIONS = trackers.build_tracker_actions(TERMINOLOGY, IdempotencyClass.FINDABLE, (TRACKER_ROLE,))
 ISSUE_STATUS = trackers.build_issue_status_check(TERMINOLOGY, (TRACKER_ROLE,))
@@ -63,10 +63,9 @@ def validate_parameters(parameters: Mapping[str, Any]) -> Sequence[str]:
         and not any(errors)
         and issue_states.parse_status(parameters["status"]).is_closed
     ):
-        errors.append("GitHub makes every issue open: leave “status” out, and close it by “set_status”.")
-    errors += (
-        ["“url” must be a web address."] if "url" in parameters and not trackers.is_http_url(parameters["url"]) else []
-    )
+        errors.append("New GitHub issues are always open. Omit “status” and close the issue with “set_status”.")
+    if "url" in parameters and not trackers.is_http_url(parameters["url"]):
+        errors.append("“url” must be an HTTP or HTTPS URL.")
     return [error for error in errors if error]
 
 
@@ -74,7 +73,7 @@ def get_reference_error(reference: Any) -> str:
     """Return an error message if the value is not an issue reference, otherwise an empty string."""
     if _ISSUE_REFERENCE_RE.match(str(reference).strip()):
         return ""
-    return f"“{sanitise_text(reference)}” cannot be a GitHub issue: write its number, such as 12, or its address."
+    return f"Invalid GitHub issue “{sanitise_text(reference)}”: expected an issue number, such as 12, or a URL."
 
 
 def parse_issue_number(access: ConnectionConfig, reference: Any) -> int:
@@ -82,11 +81,12 @@ def parse_issue_number(access: ConnectionConfig, reference: Any) -> int:
     match = _ISSUE_REFERENCE_RE.match(str(reference).strip())
     if match is None:
         raise AccessDeniedError(get_reference_error(reference))
-    if match[1] and match[1].lower() != get_repository_path(access)[7:].lower():
-        raise AccessDeniedError(
-            f"The issue {sanitise_text(reference)} is not in {get_repository_path(access)[7:]}, "
-            "where this connection leads."
-        )
+    if referenced_repository := match[1]:
+        repository = get_repository_path(access).removeprefix("/repos/")
+        if referenced_repository.lower() != repository.lower():
+            raise AccessDeniedError(
+                f"Issue {sanitise_text(reference)} is not in this connection's repository, {repository}."
+            )
     return int(match[2])
 
 
@@ -95,32 +95,31 @@ def get_issue(access: ConnectionConfig, name: Any) -> Any:
     issue_number = parse_issue_number(access, name)
     response = API.read(access, f"{get_repository_path(access)}/issues/{issue_number}")
     if detect_move(response):
-        get_json(
-            access, "", subject="The repository"
-        )  # raises RepositoryMovedError if the repository itself was renamed
-        raise AccessDeniedError(f"The issue #{issue_number} was transferred to another repository. Name it there.")
+        # Raises RepositoryMovedError if the repository itself was renamed.
+        get_json(access, "", subject="The repository")
+        raise AccessDeniedError(f"Issue #{issue_number} was transferred to another repository. Use its new reference.")
     if not response.ok:
-        raise build_read_error(access, response, f"The issue #{issue_number}")
+        raise build_read_error(access, response, f"Issue #{issue_number}")
     body = response.json()
     if dig(body, "number") != issue_number or not isinstance(dig(body, "state"), str):
-        raise ProviderError(f"GitHub answered with something that is not the issue #{issue_number}.")
+        raise ProviderError(f"Unexpected response from GitHub: expected issue #{issue_number}.")
     return body
 
 
 def _observe_created(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     if attempt is None and dig(get_json(access, "", subject="The repository"), "has_issues") is False:
-        raise AccessDeniedError("This repository has its issues switched off. Switch them on in its settings.")
+        raise AccessDeniedError("Issues are disabled for this repository. Enable them in the repository settings.")
     issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
     if issue is None:
-        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
-    summary = f"The issue #{dig(issue, 'number')} is there: {sanitise_text(dig(issue, 'title'))}."
+        return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
+    summary = f"Issue #{dig(issue, 'number')} exists: {sanitise_text(dig(issue, 'title'))}."
     return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "html_url") or "")})
 
 
 def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
     """Return the latest issue that contains the marker, or None. GitHub's list includes pull requests."""
     query = {"state": "all", "sort": "created", "direction": "desc"}
-    issues = paginate(access, "/issues", query, subject="The list of issues")
+    issues = paginate(access, "/issues", query, subject="The issue list")
     return next((issue for issue in issues if marker in str(dig(issue, "body") or "")), None)
 
 
@@ -132,7 +131,7 @@ def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         paragraphs.append(f"Priority: {parameters['priority']}")
     assignee = str(parameters.get("assignee") or "").strip().removeprefix("@")
     if "@" in assignee:
-        paragraphs.append(f"For: {assignee}")
+        paragraphs.append(f"Assignee: {assignee}")
     body: dict[str, Any] = {
         "title": escape_code_host_text(parameters["title"]),
         "body": _append_marker("\n\n".join(filter(None, paragraphs)), attempt),
@@ -143,13 +142,13 @@ def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         body["assignees"] = [assignee]
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/issues", body=body)
     if not response.ok:
-        return outcomes.classify_failure(access, response, "make an issue")
+        return outcomes.classify_failure(access, response, "create an issue")
     issue = response.json()
     if not isinstance(issue_number := dig(issue, "number"), int):
         return outcomes.unconfirmed(response, "an issue")
     html_url = str(dig(issue, "html_url") or "")
     return outcomes.confirmed(
-        response, f"GitHub made the issue #{issue_number}.", evidence={"issue": issue_number}, html_url=html_url
+        response, f"Created GitHub issue #{issue_number}.", evidence={"issue": issue_number}, html_url=html_url
     )
 
 
@@ -160,12 +159,14 @@ def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     if attempt is None or not any(
         attempt.marker in comment_body for comment_body in _list_comment_bodies(access, call, RETRY_WINDOW)
     ):
-        return Observation(ObservedState.OTHER, f"The comment is not on {reference} yet.", {"comment": "absent"})
-    return Observation(ObservedState.DESIRED, f"The comment is on {reference}.", {"comment": "made"})
+        return Observation(
+            ObservedState.OTHER, f"The comment has not been posted on {reference} yet.", {"comment": "absent"}
+        )
+    return Observation(ObservedState.DESIRED, f"The comment was posted on {reference}.", {"comment": "made"})
 
 
 def _add_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-    return _post_comment(access, call, attempt, str(call.parameters["body"]), "comment on")
+    return _post_comment(access, call, attempt, str(call.parameters["body"]), noun="comment")
 
 
 def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -174,19 +175,26 @@ def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     if _contains_url(url, str(dig(issue, "body") or "")) or any(
         _contains_url(url, comment_body) for comment_body in _list_comment_bodies(access, call)
     ):
-        return Observation(ObservedState.DESIRED, f"{reference} has a link to {sanitise_text(url)}.", {"link": "there"})
-    return Observation(ObservedState.OTHER, f"{reference} has no link to {sanitise_text(url)} yet.", {"link": "absent"})
+        return Observation(ObservedState.DESIRED, f"{reference} links to {sanitise_text(url)}.", {"link": "there"})
+    return Observation(
+        ObservedState.OTHER, f"{reference} does not link to {sanitise_text(url)} yet.", {"link": "absent"}
+    )
 
 
 def _add_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     title = re.sub(r"([\\\[\]])", r"\\\1", str(call.parameters["title"]))
     return _post_comment(
-        access, call, attempt, f"[{escape_code_host_text(title)}](<{call.parameters['url']}>)", "link", verbatim=True
+        access,
+        call,
+        attempt,
+        f"[{escape_code_host_text(title)}](<{call.parameters['url']}>)",
+        noun="link",
+        verbatim=True,
     )
 
 
 def _post_comment(
-    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, text: str, verb: str, *, verbatim: bool = False
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, text: str, *, noun: str, verbatim: bool = False
 ) -> Outcome:
     issue_number = parse_issue_number(access, call.parameters["issue"])
     body = {"body": _append_marker(text, attempt, verbatim=verbatim)}
@@ -194,52 +202,50 @@ def _post_comment(
         access, attempt, "POST", f"{get_repository_path(access)}/issues/{issue_number}/comments", body=body
     )
     if not response.ok:
-        return outcomes.classify_failure(access, response, f"{verb} the issue #{issue_number}")
+        return outcomes.classify_failure(access, response, f"add a {noun} to issue #{issue_number}")
     comment = response.json()
     if not isinstance(dig(comment, "id"), int):
         return outcomes.unconfirmed(response, "a comment")
     html_url = str(dig(comment, "html_url") or "")
-    text = f"GitHub did it when asked to {verb} the issue #{issue_number}."
-    return outcomes.confirmed(response, text, evidence={"comment": dig(comment, "id")}, html_url=html_url)
+    message = f"Added a {noun} to GitHub issue #{issue_number}."
+    return outcomes.confirmed(response, message, evidence={"comment": dig(comment, "id")}, html_url=html_url)
 
 
 def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     issue = get_issue(access, call.parameters["issue"])
     if dig(issue, "pull_request"):
         raise AccessDeniedError(
-            f"#{dig(issue, 'number')} is a pull request and no issue: merge it, or close it by hand."
+            f"#{dig(issue, 'number')} is a pull request, not an issue. Merge it, or close it manually."
         )
     current_state, desired_state = issue_states.get_state(issue), issue_states.parse_status(call.parameters["status"])
     observed_state = ObservedState.DESIRED if current_state == desired_state else ObservedState.OTHER
     return Observation(
-        observed_state, f"The issue #{dig(issue, 'number')} is {current_state.label}.", {"status": current_state.label}
+        observed_state, f"Issue #{dig(issue, 'number')} is {current_state.label}.", {"status": current_state.label}
     )
 
 
 def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Open or close the issue. GitHub does not change the reason of an issue that is already closed."""
     issue = read_prerequisite(partial(get_issue, access, call.parameters["issue"]))
-    issue_number, current_state, desired_state = (
-        dig(issue, "number"),
-        issue_states.get_state(issue),
-        issue_states.parse_status(_get_status_parameter(call)),
-    )
+    issue_number = dig(issue, "number")
+    current_state = issue_states.get_state(issue)
+    desired_state = issue_states.parse_status(_get_status_parameter(call))
     if current_state.is_closed and desired_state.is_closed and current_state != desired_state:
         message = (
-            f"The issue #{issue_number} is closed already, as {current_state.label}, "
-            "and GitHub does not change the reason."
+            f"Issue #{issue_number} is already closed as {current_state.label}, and GitHub does not update "
+            "the reason on a closed issue."
         )
-        return rejected_outcome(f"{message} Nothing was changed. Set it to “open” first.", needs_operator=True)
+        return rejected_outcome(f"{message} Nothing was changed. Reopen the issue first.", needs_operator=True)
     body = {"state": "closed", "state_reason": desired_state.reason} if desired_state.is_closed else {"state": "open"}
     response = API.mutate(access, attempt, "PATCH", f"{get_repository_path(access)}/issues/{issue_number}", body=body)
-    operation = f"set the issue #{issue_number} to “{desired_state.label}”"
+    operation = f"set issue #{issue_number} to “{desired_state.label}”"
     if not response.ok:
         return outcomes.classify_failure(access, response, operation)
     if dig(response.json(), "number") != issue_number or issue_states.get_state(response.json()) != desired_state:
         return outcomes.unconfirmed(response, f"the status “{desired_state.label}”")
     html_url = str(dig(response.json(), "html_url") or "")
     return outcomes.confirmed(
-        response, f"GitHub has the issue #{issue_number} as {desired_state.label}.", html_url=html_url
+        response, f"Marked GitHub issue #{issue_number} as {desired_state.label}.", html_url=html_url
     )
 
 

@@ -65,16 +65,17 @@ def choose_merge_method(rules: Sequence[Any]) -> str:
 def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: Any) -> Outcome:
     """Enqueue the pull request at the observed head commit. Success means queued, not merged."""
     number = dig(pull, "number")
-    path, operation = (
-        f"{get_repository_path(access)}/pulls/{number}/merge-async",
-        f"put the pull request #{number} into the merge queue",
-    )
+    path = f"{get_repository_path(access)}/pulls/{number}/merge-async"
+    operation = f"add pull request #{number} to the merge queue"
     body = {"sha": dig(pull, "head", "sha"), "merge_action": "default"}
     response = API.mutate(access, attempt, "PUT", path, body=body)
     if response.status == 404:
-        message = f"This GitHub offers no way to {operation} from outside, or the token may not. Nothing was changed."
+        message = (
+            f"Could not {operation}: this GitHub server does not support it through the API, or the token lacks "
+            "permission. Nothing was changed."
+        )
         return rejected_outcome(
-            f"{message} Do it on the pull request's page, then adopt this step.", needs_operator=True
+            f"{message} Add the pull request to the queue on GitHub, then mark this step as done.", needs_operator=True
         )
     if response.status not in (200, 202, 400, 409):
         return outcomes.classify_failure(access, response, operation)
@@ -82,12 +83,14 @@ def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: Any) -> Out
     status, reason = dig(merge_result, "status"), sanitise_text(dig(merge_result, "details", "message"))
     html_url = str(dig(pull, "html_url") or "")
     if status == "failed":
-        message = f"GitHub did not {operation}: “{reason}”. It was not merged. Settle that there, then try again."
+        message = f"Could not {operation}: “{reason}”. It was not merged. Resolve the problem on GitHub, then retry."
         return Outcome(OutcomeKind.REJECTED, message, response.status, needs_operator=True, external_url=html_url)
     if status not in ("merged", "enqueued", "pending"):
-        return outcomes.unconfirmed(response, f"what became of the pull request #{number}")
-    result_text = "merged it" if status == "merged" else "merges it when the checks of the merge queue have passed"
-    return outcomes.confirmed(response, f"GitHub took the pull request #{number} and {result_text}.", html_url=html_url)
+        return outcomes.unconfirmed(response, f"a merge status for pull request #{number}")
+    result_text = (
+        "was merged" if status == "merged" else "is queued and will be merged when the merge queue checks pass"
+    )
+    return outcomes.confirmed(response, f"Pull request #{number} {result_text}.", html_url=html_url)
 
 
 def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
@@ -106,7 +109,7 @@ def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
     if state := dig(pull, "mergeQueueEntry", "state"):
         return QueueStatus(state=sanitise_text(state).lower().replace("_", " "))
     if dig(last_event, "__typename") == "RemovedFromMergeQueueEvent":
-        return QueueStatus(removal_reason=sanitise_text(dig(last_event, "reason")) or "GitHub names no reason")
+        return QueueStatus(removal_reason=sanitise_text(dig(last_event, "reason")) or "no reason given")
     return QueueStatus()
 
 
@@ -118,7 +121,7 @@ def _poll_merge_result(access: ConnectionConfig, path: str, response: Response) 
         if dig(merge_result, "status") != "pending" or not isinstance(merge_id, str):
             break
         try:
-            poll_response = API.read(access, f"{path}/{quote_path_segment(merge_id, 'the id of a merge')}")
+            poll_response = API.read(access, f"{path}/{quote_path_segment(merge_id, 'a merge ID')}")
         except ProviderError:
             break  # observing the pull request covers the rest
         merge_result = poll_response.json() if poll_response.ok else merge_result

@@ -32,7 +32,7 @@ def call_following_rename(
         authenticated = authenticate(access)
         response = API.read(authenticated, f"/repositories/{error.repository_id}")
         if not response.ok:
-            raise build_read_error(authenticated, response, f"The repository that was {cache_key[1]}") from None
+            raise build_read_error(authenticated, response, f"The repository formerly named {cache_key[1]}") from None
         _renamed_repositories[cache_key] = require_text(response.json(), "full_name", expected="a repository")
         return operation(_with_repository(access, _renamed_repositories[cache_key]))
 

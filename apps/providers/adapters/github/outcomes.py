@@ -23,29 +23,30 @@ from rollback_portal.sdk.outcomes import (
 
 
 def classify_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
-    """Return the outcome of a write that GitHub did not confirm. `operation` completes “asked to …”.
+    """Return the outcome of a write that GitHub did not confirm. `operation` is a verb phrase, such as "freeze main".
 
     Raises RepositoryMovedError for a redirect to the repository's ID, which changes nothing.
     """
     if moved_error := detect_move(response):
         raise moved_error
     error_text = extract_error_text(access, response)
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Error: “{error_text}”." if error_text else ""
     limit_seconds = get_rate_limit_delay(response)
     if limit_seconds is not None:
-        message = (
-            f"GitHub's rate limit is used up ({response.status}), "
-            f"so it did not {operation}.{detail} Nothing was changed."
-        )
+        message = f"Could not {operation}: GitHub rate limit exceeded ({response.status}).{detail} Nothing was changed."
         retry_after = min(limit_seconds, MAX_WAIT_SECONDS)
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after, retryable=True)
     if response.status in (401, 403, 404):
-        not_found_hint = " GitHub also answers 404 for what the token may not touch." if response.status == 404 else ""
-        message = (
-            f"GitHub answered {response.status} when asked to "
-            f"{operation}.{detail}{get_permission_hint(response)}{not_found_hint}"
+        not_found_hint = (
+            " GitHub also returns 404 for resources that the token cannot access." if response.status == 404 else ""
         )
-        return rejected_outcome(f"{message} Nothing was changed. Check the token and its rights.", response=response)
+        message = (
+            f"Could not {operation}: GitHub returned "
+            f"{response.status}.{detail}{get_permission_hint(response)}{not_found_hint}"
+        )
+        return rejected_outcome(
+            f"{message} Nothing was changed. Check the token and its permissions.", response=response
+        )
     return classify_error_response(response, operation, error_text)
 
 
@@ -65,7 +66,8 @@ def confirmed(
 def unconfirmed(response: Response, expected: str) -> Outcome:
     """Return the ambiguous outcome of a 2xx response that does not match the request."""
     return ambiguous_outcome(
-        f"GitHub answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+        f"GitHub returned {response.status}, but the response did not include {expected}. {UNKNOWN_EFFECT_MESSAGE}",
+        response,
     )
 
 
@@ -77,7 +79,7 @@ def classify_ref_response(
         return classify_failure(access, response, operation)
     body = response.json()
     if dig(body, "ref") != f"refs/heads/{branch}" or dig(body, "object", "sha") != sha:
-        return unconfirmed(response, f"the branch {branch} at {sha[:7]}")
+        return unconfirmed(response, f"branch {branch} at {sha[:7]}")
     return confirmed(response, success_message, evidence={"branch": branch, "sha": sha})
 
 
@@ -89,7 +91,7 @@ def classify_pull_response(access: ConnectionConfig, response: Response, pull: A
     if not isinstance(number, int):
         return unconfirmed(response, "a pull request")
     html_url = str(dig(pull, "html_url") or dig(pull, "url") or "")
-    message = f"GitHub opened the pull request #{number}. It is not merged yet."
+    message = f"Opened pull request #{number}. It is not merged yet."
     return confirmed(response, message, evidence={"pull_request": number}, html_url=html_url)
 
 

@@ -29,9 +29,9 @@ MIN_REMAINING_REQUESTS = 200
 TOKEN_TYPES = (
     ("ghp_", "a classic personal access token"),
     ("github_pat_", "a fine-grained personal access token"),
-    ("ghs_", "an installation token of a GitHub App; it ends after one hour"),
-    ("gho_", "a token of an OAuth app"),
-    ("ghu_", "a user's token of a GitHub App"),
+    ("ghs_", "a GitHub App installation token (expires after one hour)"),
+    ("gho_", "an OAuth app token"),
+    ("ghu_", "a GitHub App user token"),
 )
 REQUIRED_APP_PERMISSIONS = {
     "contents": "contents (branches, merges)",
@@ -53,21 +53,19 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
     try:
         response = API.read(access, get_repository_path(access))
         if not response.ok:
-            raise build_read_error(
-                access, response, f"The repository {sanitise_text(access.settings.get('repository'))}"
-            )
+            raise build_read_error(access, response, f"Repository {sanitise_text(access.settings.get('repository'))}")
         body = response.json()
         full_name = refs.require_text(body, "full_name", expected="a repository")
     except RepositoryMovedError:
         raise
     except ProviderError as error:
-        return [Finding("error", f"{error} Look at the repository's name and the token.", "repository")]
-    message = f"Signed in with {_describe_token_type(access)}; the repository {full_name} is there."
+        return [Finding("error", f"{error} Check the repository name and the token.", "repository")]
+    message = f"Authenticated with {_describe_token_type(access)}. Found repository {full_name}."
     findings = [Finding("ok", message, "repository", {"repository": full_name})]  # it may have been renamed
     if sanitise_text(full_name).lower() != configured_name.strip().lower():
         message = (
-            f"GitHub calls the repository {sanitise_text(full_name)} now. Steps work all the same; "
-            "correct it in the connection."
+            f"The repository is now named {sanitise_text(full_name)}. Steps still work, but update the name "
+            "in the connection."
         )
         findings.append(Finding("warning", message, "repository"))
     permission_findings = _check_app_permissions(access, body) if _is_app(access) else _check_user_permissions(body)
@@ -89,11 +87,9 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
 
 def _describe_token_type(access: ConnectionConfig) -> str:
     if access.credentials.get("private_key"):
-        return "the key of a GitHub App, whose token the portal renews"
+        return "a GitHub App private key (tokens are renewed automatically)"
     token = str(access.credentials.get("token") or "")
-    return next(
-        (label for prefix, label in TOKEN_TYPES if token.startswith(prefix)), "a token of a kind that GitHub may add"
-    )
+    return next((label for prefix, label in TOKEN_TYPES if token.startswith(prefix)), "a token of an unrecognised type")
 
 
 def _check_token_expiry(response: Response) -> list[Finding]:
@@ -109,7 +105,11 @@ def _check_token_expiry(response: Response) -> list[Finding]:
     if remaining > EXPIRY_WARNING_PERIOD:
         return [Finding("ok", f"The token is valid until {expiry_text}.", "expiry")]
     return [
-        Finding("warning", f"The token ends on {expiry_text}, in {max(remaining.days, 0)} days. Renew it.", "expiry")
+        Finding(
+            "warning",
+            f"The token expires in {max(remaining.days, 0)} days, on {expiry_text}. Renew the token.",
+            "expiry",
+        )
     ]
 
 
@@ -119,37 +119,37 @@ def _check_rate_limit(response: Response) -> list[Finding]:
         return []
     reset = response.headers.get("x-ratelimit-reset", "")
     reset_note = (
-        f" It is filled up in {max(float(reset) - time.time(), 0) / 60:.0f} minutes." if reset.isdigit() else ""
+        f" The limit resets in {max(float(reset) - time.time(), 0) / 60:.0f} minutes." if reset.isdigit() else ""
     )
-    return [
-        Finding("warning", f"Only {remaining} of {limit} requests are left in this hour.{reset_note}", "rate-limit")
-    ]
+    return [Finding("warning", f"Only {remaining} of {limit} API requests remain this hour.{reset_note}", "rate-limit")]
 
 
 def _check_scopes(response: Response, body: Any) -> list[Finding]:
     """Check the scopes, which only classic and OAuth tokens have."""
     if "x-oauth-scopes" not in response.headers:
-        message = "GitHub tells this kind of token's rights to write only when they are used."
-        return [Finding("ok", f"{message} See the list in the README of this provider.", "scopes")]
+        message = "Write permissions cannot be checked in advance for this token type."
+        return [Finding("ok", f"{message} See the provider's README for the required permissions.", "scopes")]
     scopes = {scope.strip() for scope in response.headers["x-oauth-scopes"].split(",")}
     if "repo" in scopes or ("public_repo" in scopes and not dig(body, "private")):
-        return [Finding("ok", "The token has the scope that it needs.", "scopes")]
-    return [Finding("error", "The token lacks the scope “repo”. Make a new one.", "scopes")]
+        return [Finding("ok", "The token has the required scope.", "scopes")]
+    return [Finding("error", "The token is missing the “repo” scope. Create a new token with that scope.", "scopes")]
 
 
 def _check_user_permissions(body: Any) -> list[Finding]:
     if dig(body, "archived"):
-        return [Finding("error", "The repository is archived: nothing in it can be changed.", "rights")]
+        return [Finding("error", "The repository is archived and read-only.", "rights")]
     permissions = dig(body, "permissions") or {}
     if dig(permissions, "push") is False:
         return [
-            Finding("error", "The token may only read this repository. Give its account the right to write.", "rights")
+            Finding(
+                "error", "The token has read-only access to this repository. Grant its account write access.", "rights"
+            )
         ]
     if dig(permissions, "admin") is False:
-        message = "The token's account is no administrator here: it can neither freeze a branch nor lift a freeze."
+        message = "The token's account is not a repository administrator, so it cannot freeze branches or lift freezes."
         return [Finding("warning", message, "rights")]
     return (
-        [Finding("ok", "The token's account may write, and administer the repository.", "rights")]
+        [Finding("ok", "The token's account has write and admin access to the repository.", "rights")]
         if permissions
         else []
     )
@@ -169,12 +169,16 @@ def _check_app_permissions(access: ConnectionConfig, body: Any) -> list[Finding]
         return []
     missing = [label for name, label in REQUIRED_APP_PERMISSIONS.items() if granted.get(name) != "write"]
     if not missing:
-        return [Finding("ok", "The app has every right that the steps need.", "rights")]
-    message = (
-        f"The app lacks the right to write: {', '.join(missing)}. Give it that in its settings, and accept it where "
-    )
+        return [Finding("ok", "The app has all required permissions.", "rights")]
+    message = f"The app is missing write permission for: {', '.join(missing)}. "
     level = "error" if granted.get("contents") != "write" else "warning"
-    return [Finding(level, f"{message}it is installed.", "rights")]
+    return [
+        Finding(
+            level,
+            f"{message} Add the permissions in the app settings, then approve them for the installation.",
+            "rights",
+        )
+    ]
 
 
 def _probe_permissions(access: ConnectionConfig) -> list[Finding]:
@@ -183,7 +187,7 @@ def _probe_permissions(access: ConnectionConfig) -> list[Finding]:
         try:
             get_json(access, path, {"per_page": 1}, f"The list of {label}")
         except AccessDeniedError as error:
-            findings.append(Finding("warning", f"{error} Steps about {label} need “{permission}”.", "rights"))
+            findings.append(Finding("warning", f"{error} Steps that use {label} require “{permission}”.", "rights"))
         except ProviderError as error:
             findings.append(Finding("warning", str(error), "rights"))
     return findings
@@ -192,19 +196,19 @@ def _probe_permissions(access: ConnectionConfig) -> list[Finding]:
 def _check_issues(access: ConnectionConfig) -> list[Finding]:
     """Report whether the connection can also be the tracker. This is optional, so it is never a warning."""
     try:
-        get_json(access, "/issues", {"per_page": 1}, "The list of issues")
+        get_json(access, "/issues", {"per_page": 1}, "The issue list")
     except ProviderError:
-        message = "Its issues cannot be read. To be the tracker as well, the token needs “Issues: read and write”."
+        message = "Issues are not readable. To use this connection as an issue tracker, grant “Issues: read and write”."
         return [Finding("ok", message, "tracker")]
-    return [Finding("ok", "Its issues can be read, so this connection can be the tracker as well.", "tracker")]
+    return [Finding("ok", "Issues are readable. This connection can also be used as an issue tracker.", "tracker")]
 
 
 def _check_production_branch(access: ConnectionConfig) -> list[Finding]:
     try:
         branch = refs.get_production_branch(access)
         if not refs.get_head_sha(access, branch):
-            return [Finding("error", f"There is no branch {branch} in the repository.", "branch")]
-        findings = [Finding("ok", f"The branch {branch} is there.", "branch")]
+            return [Finding("error", f"Branch {branch} not found in the repository.", "branch")]
+        findings = [Finding("ok", f"Found branch {branch}.", "branch")]
         findings += [
             Finding("warning", f"{blocker} “reset_branch” will not work.", "branch")
             for blocker in list_blockers(access, branch)
@@ -222,22 +226,25 @@ def _check_merge_rules(rules: Sequence[Any], branch: str) -> list[Finding]:
         approval_count = dig(parameters, "required_approving_review_count")
         if rule_type == "pull_request" and isinstance(approval_count, int) and approval_count:
             message = (
-                f"A pull request to {branch} needs {approval_count} approvals in GitHub before “merge_pull_request” "
-                "works."
+                f"Pull requests to {branch} require {approval_count} approvals on GitHub before "
+                "“merge_pull_request” can merge them."
             )
             findings.append(Finding("warning", message, "approvals"))
         if rule_type == "merge_queue":
-            message = f"{branch} has a merge queue: “merge_pull_request” waits until its checks have passed."
+            message = f"{branch} uses a merge queue. “merge_pull_request” waits for the queue's checks to pass."
             findings.append(Finding("warning", message, "merging"))
         if rule_type == "required_status_checks":
             names = [
                 sanitise_text(dig(status_check, "context"))
                 for status_check in dig(parameters, "required_status_checks") or []
             ]
-            message = f"{branch} takes a pull request only after these checks: {', '.join(names)}."
+            message = f"Pull requests to {branch} must pass these checks: {', '.join(names)}."
             findings.append(Finding("warning", message, "merging"))
         if rule_type == "required_signatures":
-            message = f"{branch} takes signed commits only, and those of “restore_branch” are not signed: use a revert."
+            message = (
+                f"{branch} requires signed commits, but “restore_branch” creates unsigned commits. Use a revert "
+                "instead."
+            )
             findings.append(Finding("warning", message, "merging"))
     return findings
 
@@ -249,18 +256,19 @@ def _check_rulesets(access: ConnectionConfig) -> list[Finding]:
     except AccessDeniedError as error:
         needs_upgrade = "upgrade" in str(error).lower()
         message = (
-            "GitHub's plan has no rulesets for this private repository: “freeze” will not work."
+            "Your GitHub plan does not include rulesets for private repositories. “freeze” will not work."
             if needs_upgrade
             else str(error)
         )
         return [Finding("warning", message, "plan")]
     except ProviderError as error:
         return [Finding("warning", str(error), "plan")]
-    findings = [Finding("ok", "The plan has rulesets, so a branch can be frozen.", "plan")]
-    if any(str(dig(ruleset, "name")).startswith(get_ruleset_name("\0").split("\0")[0]) for ruleset in rulesets):
-        findings.append(Finding("warning", "A branch is frozen by a ruleset of this portal just now.", "freeze"))
+    findings = [Finding("ok", "Rulesets are available, so branches can be frozen.", "plan")]
+    freeze_name_prefix = get_ruleset_name("\0").split("\0")[0]  # the part before the branch name
+    if any(str(dig(ruleset, "name")).startswith(freeze_name_prefix) for ruleset in rulesets):
+        findings.append(Finding("warning", "A branch is currently frozen by a portal ruleset.", "freeze"))
     if not access.settings.get("app_id", "").strip():
-        message = "No app id is given, so a freeze stops the portal's own pushes and merges to that branch too."
+        message = "No app ID is set, so freezing a branch also blocks the portal's own pushes and merges."
         findings.append(Finding("warning", message, "freeze"))
     return findings
 
@@ -268,7 +276,7 @@ def _check_rulesets(access: ConnectionConfig) -> list[Finding]:
 def _check_environment_reviewers(access: ConnectionConfig) -> list[Finding]:
     """Warn about environments whose runs wait for a reviewer's approval in GitHub."""
     try:
-        environments = paginate(access, "/environments", {}, "environments", "The list of environments")
+        environments = paginate(access, "/environments", {}, "environments", "The environment list")
         gated_names = [
             sanitise_text(dig(environment, "name"))
             for environment in environments
@@ -278,5 +286,5 @@ def _check_environment_reviewers(access: ConnectionConfig) -> list[Finding]:
         return []  # advisory only
     if not gated_names:
         return []
-    message = f"Runs that deploy to {', '.join(gated_names)} wait until a reviewer approves them in GitHub."
+    message = f"Workflow runs that deploy to {', '.join(gated_names)} require reviewer approval on GitHub."
     return [Finding("warning", message, "approvals")]

@@ -74,13 +74,18 @@ class GitHub(Provider):
     name = "GitHub"
     default_base_url = API.default_base_url
     settings = (
-        Field("repository", "Repository", help="Owner and name.", placeholder="acme/portal"),
-        Field("branch", "Branch", required=False, help="That production is built from; the default one when empty."),
+        Field("repository", "Repository", help="In owner/name format.", placeholder="acme/portal"),
+        Field(
+            "branch",
+            "Branch",
+            required=False,
+            help="The production branch. Defaults to the repository's default branch.",
+        ),
         Field(
             "app_id",
-            "App id",
+            "App ID",
             required=False,
-            help="Of the GitHub App that signs in: it may still push while a branch is frozen.",
+            help="The ID of your GitHub App. The app can still push to a frozen branch.",
             kind="number",
         ),
     )
@@ -89,13 +94,14 @@ class GitHub(Provider):
             "token",
             "Token",
             required=False,
-            help="Contents, pull requests, actions, deployments, administration: read and write.",
+            help="Requires read and write permission for contents, pull requests, actions, deployments and "
+            "administration.",
         ),
         Field(
             "private_key",
-            "Private key of a GitHub App",
+            "GitHub App private key",
             required=False,
-            help="Instead of a token: the .pem file. Give the app id too.",
+            help="Paste the .pem file to use instead of a token. Requires the app ID.",
             placeholder="-----BEGIN RSA PRIVATE KEY-----",
             kind="lines",
         ),
@@ -129,19 +135,17 @@ class GitHub(Provider):
         ]
         if "commit" in parameters:
             sha_error = get_sha_error(parameters["commit"])
-            errors += (
-                [sha_error]
-                if sha_error and (call.action == "deployment_status" or get_ref_name_error(parameters["commit"]))
-                else []
-            )
+            may_be_tag = call.action != "deployment_status" and not get_ref_name_error(parameters["commit"])
+            if sha_error and not may_be_tag:
+                errors.append(sha_error)
         for name in ("pull_request", "reverts"):
             if name in parameters and (parameters[name] != int(parameters[name]) or parameters[name] < 1):
-                errors.append(f"“{name}” must be the number of a pull request.")
+                errors.append(f"“{name}” must be a pull request number.")
         if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(parameters)) != 1:
-            errors.append("Name the pull request in exactly one way: “pull_request”, “branch” or “reverts”.")
+            errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
         inputs = parameters.get("inputs", {})
         if not isinstance(inputs, dict) or len(inputs) >= MAX_WORKFLOW_INPUTS:
-            errors.append("“inputs” must be an object with at most 24 names.")
+            errors.append("“inputs” must be an object with at most 24 keys.")
         return errors
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
@@ -224,11 +228,11 @@ class GitHub(Provider):
         """List the effects that a GitHub action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request"):
             return (
-                "Databases: code that goes back does not take its migrations back.",
-                "Copies of the repository: who has fetched the commits still has them.",
+                "Database migrations are not reverted when the code is rolled back.",
+                "Existing clones keep any commits that were already fetched.",
             )
         if call.action in ("dispatch_workflow", "dispatch_unmarked"):
-            return ("What the workflow did stays when the rollback is undone.",)
+            return ("Undoing the rollback does not revert changes made by the workflow.",)
         return trackers.describe_lasting_tracker_effects(call, self.name) if call.action in issues.HANDLERS else ()
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:

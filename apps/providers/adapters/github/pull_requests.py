@@ -48,15 +48,13 @@ def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     number = _get_pull_number(call, "pull_request")
     original = _get_pull(access, number)
     if not dig(original, "merged"):
-        raise AccessDeniedError(f"The pull request #{number} is not merged, so there is nothing to revert.")
+        raise AccessDeniedError(f"Cannot revert pull request #{number} because it is not merged.")
     identity = {"reverted": "no", "merged_as": dig(original, "merge_commit_sha")}
     revert_pull = _find_revert(access, number, attempt)
     if revert_pull is None:
         message = f"No pull request reverts #{number} ({sanitise_text(dig(original, 'title'))}) yet."
         return Observation(ObservedState.OTHER, message, identity)
-    message = (
-        f"The pull request #{dig(revert_pull, 'number')} reverts #{number}; it is {_get_state_label(revert_pull)}."
-    )
+    message = f"Pull request #{dig(revert_pull, 'number')} reverts #{number} and is {_get_state_label(revert_pull)}."
     return Observation(
         ObservedState.DESIRED, message, {**identity, "reverted": "yes"}, {"page": str(dig(revert_pull, "html_url"))}
     )
@@ -88,14 +86,17 @@ def _classify_revert_error(access: ConnectionConfig, response: Any, errors: Any,
     is_rate_limited = response.headers.get("x-ratelimit-remaining") == "0" or "rate limit" in error_text.lower()
     if is_rate_limited or dig(errors, 0, "type") == "RATE_LIMITED":
         retry_after = get_rate_limit_delay(response) or 60.0
-        message = f"GitHub's rate limit is used up: “{error_text}”. Nothing was changed."
+        message = f"GitHub rate limit exceeded: “{error_text}”. Nothing was changed."
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after, retryable=True)
     if dig(errors, 0, "type") in PERMANENT_ERROR_TYPES:
-        message = f"GitHub refused to revert #{number}: “{error_text}”. Nothing was changed. It may conflict with later"
-        advice = "changes, or a rule may forbid the branch: revert it by hand, or by “restore_branch”."
+        message = f"GitHub could not revert #{number}: “{error_text}”. Nothing was changed."
+        advice = (
+            "The revert may conflict with later changes, or a rule may block its branch. Revert manually, or use "
+            "“restore_branch”."
+        )
         return rejected_outcome(f"{message} {advice}", needs_operator=True, response=response)
     return ambiguous_outcome(
-        f"GitHub answered {response.status}, but with an error: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+        f"GitHub returned {response.status} with an error: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
     )
 
 
@@ -103,8 +104,8 @@ def _observe_opened(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     branch = call.parameters["branch"]
     pull = _find_by_branch(access, branch)
     if pull is None:
-        return Observation(ObservedState.OTHER, f"No pull request is open for {branch}.", {"pull_request": "none"})
-    message = f"The pull request #{dig(pull, 'number')} for {branch} is {_get_state_label(pull)}."
+        return Observation(ObservedState.OTHER, f"No open pull request for {branch}.", {"pull_request": "none"})
+    message = f"Pull request #{dig(pull, 'number')} for {branch} is {_get_state_label(pull)}."
     return Observation(ObservedState.DESIRED, message, {"pull_request": dig(pull, "number")})
 
 
@@ -116,7 +117,7 @@ def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Atte
     response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/pulls", body=body)
     already_exists = response.status == 422 and "already exists" in extract_error_text(access, response).lower()
     if already_exists and (pull := read_prerequisite(partial(_find_by_branch, access, branch))):
-        message = f"The pull request #{dig(pull, 'number')} for {branch} is open already."
+        message = f"Pull request #{dig(pull, 'number')} for {branch} is already open."
         return outcomes.already_applied(message, {"pull_request": dig(pull, "number")})
     new_pull = response.json() if response.ok else None
     return outcomes.classify_pull_response(access, response, new_pull, f"open a pull request for {branch}")
@@ -125,23 +126,21 @@ def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Atte
 def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     pull = _find_target_pull(access, call)
     if pull is None:
-        message = f"There is no pull request for {_describe_target(call)} yet; it is looked for when this step runs."
+        message = f"No pull request found for {_describe_target(call)} yet. The step will check again when it runs."
         return Observation(ObservedState.UNREADABLE, message)
     number, title = dig(pull, "number"), sanitise_text(dig(pull, "title"))
     if dig(pull, "merged") or dig(pull, "merged_at"):
-        return Observation(ObservedState.DESIRED, f"The pull request #{number} ({title}) is merged.", {"merged": "yes"})
+        return Observation(ObservedState.DESIRED, f"Pull request #{number} ({title}) is merged.", {"merged": "yes"})
     if dig(pull, "state") == "closed":
-        message = f"The pull request #{number} ({title}) was closed without being merged."
+        message = f"Pull request #{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, message, {"merged": "closed"})
     identity = {"merged": "no", "head": refs.require_text(pull, "head", "sha", expected="a pull request")}
-    message, readings = f"The pull request #{number} ({title}) is open.", {}
+    message, readings = f"Pull request #{number} ({title}) is open.", {}
     queue_status = merge_queue.get_queue_status(access, number)
     if queue_status.state:
-        message = f"The pull request #{number} ({title}) is in the merge queue: {queue_status.state}."
+        message = f"Pull request #{number} ({title}) is in the merge queue: {queue_status.state}."
     if queue_status.removal_reason:
-        message = (
-            f"The pull request #{number} ({title}) was taken out of the merge queue: {queue_status.removal_reason}."
-        )
+        message = f"Pull request #{number} ({title}) was removed from the merge queue: {queue_status.removal_reason}."
         readings = {REMOVED_FROM_QUEUE: queue_status.removal_reason}
     return Observation(ObservedState.OTHER, message, identity, readings)
 
@@ -154,7 +153,7 @@ def _verify_merged(
         return Verification(VerificationStatus.SATISFIED, observation.summary)
     if REMOVED_FROM_QUEUE in observation.readings:
         return Verification(
-            VerificationStatus.VIOLATED, f"{observation.summary} It is not merged. Look at the checks it failed there."
+            VerificationStatus.VIOLATED, f"{observation.summary} It was not merged. Review the failed checks on GitHub."
         )
     return Verification(VerificationStatus.NOT_YET, observation.summary)
 
@@ -164,7 +163,7 @@ def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Att
     pull = read_prerequisite(partial(_find_target_pull, access, call))
     if pull is None:
         return rejected_outcome(
-            f"There is no pull request for {_describe_target(call)}. Nothing was changed. Open it first."
+            f"No pull request found for {_describe_target(call)}. Nothing was changed. Open a pull request first."
         )
     number, sha = dig(pull, "number"), dig(pull, "head", "sha")
     rules = merge_queue.list_branch_rules(access, str(dig(pull, "base", "ref") or ""))
@@ -179,27 +178,25 @@ def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Att
     error_text = extract_error_text(access, response)
     if response.ok:
         if dig(response.json(), "merged") is not True:
-            return outcomes.unconfirmed(response, "the merge")
-        success_message = f"GitHub merged the pull request #{number}."
+            return outcomes.unconfirmed(response, "a merge confirmation")
+        success_message = f"Merged pull request #{number}."
         return outcomes.confirmed(
             response, success_message, evidence={"sha": dig(response.json(), "sha")}, html_url=dig(pull, "html_url")
         )
     if response.status == 409 or (response.status == 405 and "modified" in error_text.lower()):
         message = (
-            f"The pull request #{number} or its base was changed at the same moment: “{error_text}”. It was not merged."
+            f"Pull request #{number} was not merged because it or its base branch was just modified: “{error_text}”."
         )
-        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, 2.0, retryable=True)
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after_seconds=2.0, retryable=True)
     if response.status == 405 and "merge queue" in error_text.lower():
         return merge_queue.enqueue(access, attempt, pull)  # required by branch protection, which the rules omit
     if response.status == 405:
-        message = (
-            f"GitHub does not merge the pull request #{number}: “{error_text}”. Nothing was changed. It may conflict, "
-            "wait"
-        )
+        message = f"GitHub could not merge pull request #{number}: “{error_text}”. Nothing was changed."
         return rejected_outcome(
-            f"{message} for reviews or checks, or not allow this way of merging.", needs_operator=True
+            f"{message} Check for conflicts, pending reviews or checks, and whether the merge method is allowed.",
+            needs_operator=True,
         )
-    return outcomes.classify_failure(access, response, f"merge the pull request #{number}")
+    return outcomes.classify_failure(access, response, f"merge pull request #{number}")
 
 
 def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> Any:
@@ -214,9 +211,7 @@ def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> Any:
 def _describe_target(call: ActionCall) -> str:
     parameters = call.parameters
     return (
-        f"the branch {parameters['branch']}"
-        if parameters.get("branch")
-        else f"the revert of #{parameters.get('reverts')}"
+        f"branch {parameters['branch']}" if parameters.get("branch") else f"the revert of #{parameters.get('reverts')}"
     )
 
 
@@ -226,10 +221,9 @@ def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext 
     Pull requests that were closed without merging are ignored.
     """
     query = {"state": "all", "sort": "created", "direction": "desc"}
-    reference_re = re.compile(
-        rf"\breverts?\s+(?:{re.escape(get_repository_path(access)[7:])})?#{number}\b", re.IGNORECASE
-    )
-    for pull in paginate(access, "/pulls", query, subject="The list of pull requests"):
+    repository = get_repository_path(access).removeprefix("/repos/")
+    reference_re = re.compile(rf"\breverts?\s+(?:{re.escape(repository)})?#{number}\b", re.IGNORECASE)
+    for pull in paginate(access, "/pulls", query, subject="The pull request list"):
         description = str(dig(pull, "body") or "")
         has_marker = attempt is not None and attempt.marker in description
         if (has_marker or reference_re.search(description)) and (
@@ -243,15 +237,15 @@ def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") 
     """Return the latest pull request from a branch of this repository, or None."""
     owner = get_repository_path(access).split("/")[2]
     query = {"state": state, "head": f"{owner}:{branch}", "sort": "created", "direction": "desc"}
-    pulls = paginate(access, "/pulls", query, subject="The list of pull requests")
+    pulls = paginate(access, "/pulls", query, subject="The pull request list")
     # Filter again, because GitHub ignores a `head` it cannot parse and lists everything.
     return next((pull for pull in pulls if dig(pull, "head", "ref") == branch), None)
 
 
 def _get_pull(access: ConnectionConfig, number: int) -> Any:
-    body = get_json(access, f"/pulls/{quote(str(number))}", subject=f"The pull request #{number}")
+    body = get_json(access, f"/pulls/{quote(str(number))}", subject=f"Pull request #{number}")
     if dig(body, "number") != number:
-        raise ProviderError(f"GitHub answered with something that is not the pull request #{number}.")
+        raise ProviderError(f"Unexpected response from GitHub: expected pull request #{number}.")
     return body
 
 
@@ -260,7 +254,7 @@ def _get_pull_number(call: ActionCall, name: str) -> int:
 
 
 def _format_revert_reference(access: ConnectionConfig, number: int) -> str:
-    return f"Reverts {get_repository_path(access)[7:]}#{number}"
+    return f"Reverts {get_repository_path(access).removeprefix('/repos/')}#{number}"
 
 
 def _get_state_label(pull: Any) -> str:

@@ -48,13 +48,11 @@ def validate_ref_name(name: str) -> str:
 
 def get_head_sha(access: ConnectionConfig, branch: str) -> str:
     """Return the SHA that a branch points to, or an empty string if it does not exist. Raises ProviderError."""
-    body = get_json_or_none(
-        access, f"/git/ref/heads/{quote(validate_ref_name(branch))}", subject=f"The branch {branch}"
-    )
+    body = get_json_or_none(access, f"/git/ref/heads/{quote(validate_ref_name(branch))}", subject=f"Branch {branch}")
     if body is None:
         return ""
     if dig(body, "ref") not in (f"refs/heads/{branch}", None):
-        raise ProviderError(f"GitHub answered with another branch when asked for {branch}.")
+        raise ProviderError(f"GitHub returned a different branch than the one requested ({branch}).")
     return require_text(body, "object", "sha", expected="a branch")
 
 
@@ -63,64 +61,60 @@ def resolve_commit(access: ConnectionConfig, source: str) -> str:
 
     An annotated tag is a separate object and is dereferenced to its commit.
     """
-    body = get_json_or_none(access, f"/git/ref/tags/{quote(validate_ref_name(source))}", subject=f"The tag {source}")
+    body = get_json_or_none(access, f"/git/ref/tags/{quote(validate_ref_name(source))}", subject=f"Tag {source}")
     if body is None:
         return expand_sha(access, source)
-    object_type, sha = (
-        require_text(body, "object", "type", expected="a tag"),
-        require_text(body, "object", "sha", expected="a tag"),
-    )
+    object_type = require_text(body, "object", "type", expected="a tag")
+    sha = require_text(body, "object", "sha", expected="a tag")
     for _ in range(MAX_TAG_DEPTH):
         if object_type == "commit":
             return sha
-        body = get_json(access, f"/git/tags/{sha}", subject=f"The tag {source}")
-        object_type, sha = (
-            require_text(body, "object", "type", expected="a tag"),
-            require_text(body, "object", "sha", expected="a tag"),
-        )
-    raise AccessDeniedError(f"The tag {source} does not lead to a commit.")
+        body = get_json(access, f"/git/tags/{sha}", subject=f"Tag {source}")
+        object_type = require_text(body, "object", "type", expected="a tag")
+        sha = require_text(body, "object", "sha", expected="a tag")
+    raise AccessDeniedError(f"Tag {source} does not point to a commit.")
 
 
 def expand_sha(access: ConnectionConfig, source: str) -> str:
     """Return the full SHA of a commit. Raises AccessDeniedError if it does not exist."""
     if get_sha_error(source):
-        raise AccessDeniedError(f"GitHub has no tag {source}, and it is no commit's SHA.")
+        raise AccessDeniedError(f"“{source}” is not a tag on GitHub or a valid commit SHA.")
     payload = find_commit(access, source)
     if payload is None:
-        raise AccessDeniedError(f"GitHub has neither a tag nor a commit {source} in this repository.")
+        raise AccessDeniedError(f"Tag or commit {source} not found in the GitHub repository.")
     return require_text(payload, "sha", expected="a commit")
 
 
 def find_commit(access: ConnectionConfig, source: str) -> Any:
     """Return the commit payload, or None. GitHub responds with 422 to an unknown SHA."""
     try:
-        return get_json_or_none(access, f"/commits/{quote(source)}", subject=f"The commit {source}")
+        return get_json_or_none(access, f"/commits/{quote(source)}", subject=f"Commit {source}")
     except AccessDeniedError as error:
-        if "answered 422" in str(error):
+        if "GitHub returned 422" in str(error):  # the wording comes from `client.build_read_error`
             return None
         raise
 
 
 def get_tree_sha(access: ConnectionConfig, sha: str) -> str:
     """Return the SHA of a commit's tree. Raises ProviderError."""
-    body = get_json(access, f"/git/commits/{sha}", subject=f"The commit {sha[:7]}")
+    body = get_json(access, f"/git/commits/{sha}", subject=f"Commit {sha[:7]}")
     return require_text(body, "tree", "sha", expected="a commit")
 
 
 def compare(access: ConnectionConfig, base: str, tip: str) -> Comparison:
     """Compare the commit `tip` with the commit `base`. Raises ProviderError."""
     if base == tip:
-        return Comparison("identical", 0, 0, None)
-    body = get_json(access, f"/compare/{base}...{tip}", {"per_page": 1}, "The comparison of two commits")
+        return Comparison(status="identical", ahead=0, behind=0, first_commit_at=None)
+    body = get_json(access, f"/compare/{base}...{tip}", {"per_page": 1}, "The commit comparison")
     status = require_text(body, "status", expected="a comparison")
     ahead, behind = dig(body, "ahead_by"), dig(body, "behind_by")
     if not isinstance(ahead, int) or not isinstance(behind, int):
-        raise ProviderError("GitHub does not say how many commits lie between the two.")
+        raise ProviderError("GitHub returned a comparison without commit counts.")
     first_date = dig(body, "commits", 0, "commit", "committer", "date")
     return Comparison(status, ahead, behind, parse_timestamp(first_date) if isinstance(first_date, str) else None)
 
 
 def get_commit_time(access: ConnectionConfig, sha: str) -> datetime | None:
     """Return the committer date of a commit. Raises ProviderError."""
-    date_text = dig(get_json(access, f"/git/commits/{sha}", subject=f"The commit {sha[:7]}"), "committer", "date")
+    date_text = dig(get_json(access, f"/git/commits/{sha}", subject=f"Commit {sha[:7]}"), "committer", "date")
     return parse_timestamp(date_text) if isinstance(date_text, str) else None

@@ -68,12 +68,14 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
     if dispatch is None:
         list_dispatched_runs(access, call)  # fail early if the runs cannot be listed
         return Observation(
-            ObservedState.OTHER, f"No run of {describe_workflow(call)} by this step is known here.", {"run": "unknown"}
+            ObservedState.OTHER,
+            f"This worker has no record of starting {describe_workflow(call)} for this step.",
+            {"run": "unknown"},
         )
     run = _find_dispatched_run(access, call, dispatch)
     if run is None:
         return Observation(
-            ObservedState.OTHER, f"The run of {describe_workflow(call)} does not show yet.", {"run": "unknown"}
+            ObservedState.OTHER, f"GitHub has not listed the run of {describe_workflow(call)} yet.", {"run": "unknown"}
         )
     return build_run_observation(call, run)
 
@@ -98,15 +100,16 @@ def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[A
 def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> Any:
     """Return the dispatch's run. Raises ProviderError, also if several new runs make it ambiguous."""
     if dispatch.run_id is not None:
-        return get_json_or_none(
-            access, f"/actions/runs/{dispatch.run_id}", subject=f"The run {dispatch.run_id}"
-        )  # may appear late
+        # A new run may return 404 at first.
+        return get_json_or_none(access, f"/actions/runs/{dispatch.run_id}", subject=f"Workflow run {dispatch.run_id}")
     if dispatch.prior_run_ids is None:
-        raise AccessDeniedError("GitHub did not say which run it started, and the token may not list the runs.")
+        raise AccessDeniedError(
+            "GitHub did not return a run ID, and the token does not have permission to list workflow runs."
+        )
     new_runs = [run for run in list_dispatched_runs(access, call) if dig(run, "id") not in dispatch.prior_run_ids]
     if len(new_runs) > 1:
         raise AccessDeniedError(
-            f"{len(new_runs)} runs of {describe_workflow(call)} were started since: which one is ours cannot be told."
+            f"Could not identify this step's run: {len(new_runs)} new runs of {describe_workflow(call)} have started."
         )
     return new_runs[0] if new_runs else None
 

@@ -26,22 +26,22 @@ def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, Any]
 
 def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Check the workflow's latest run for this exact commit; an older commit's success does not count."""
-    workflow = quote_path_segment(parameters["workflow"], "a workflow's file name or id", 100)
+    workflow = quote_path_segment(parameters["workflow"], "a workflow file name or ID", 100)
     branch, sha = _resolve_branch_and_sha(access, parameters)
     query = {"branch": branch, "head_sha": sha}
-    runs = paginate(access, f"/actions/workflows/{workflow}/runs", query, "workflow_runs", "The list of runs")
+    runs = paginate(access, f"/actions/workflows/{workflow}/runs", query, "workflow_runs", "The workflow run list")
     run = next((candidate for candidate in runs if dig(candidate, "head_sha") == sha), None)
     if run is None:
-        return _build_result(False, f"{workflow} has not run for {sha[:7]} of {branch} yet.")
+        return _build_result(False, f"{workflow} has not run for {sha[:7]} on {branch} yet.")
     status, conclusion = str(dig(run, "status")), str(dig(run, "conclusion"))
     html_url = sanitise_text(dig(run, "html_url"))
     if status != "completed":
-        approval_note = ": it waits for an approval in GitHub" if status == "waiting" else ""
+        approval_note = ", pending approval on GitHub" if status == "waiting" else ""
         return _build_result(
-            False, f"{workflow} for {sha[:7]} is under way: {status.replace('_', ' ')}{approval_note} ({html_url})."
+            False, f"{workflow} for {sha[:7]} has not finished: {status.replace('_', ' ')}{approval_note} ({html_url})."
         )
     return _build_result(
-        conclusion == "success", f"{workflow} for {sha[:7]} of {branch} ended with: {conclusion} ({html_url})."
+        conclusion == "success", f"{workflow} for {sha[:7]} on {branch} finished: {conclusion} ({html_url})."
     )
 
 
@@ -53,9 +53,9 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, Any])
     branch, sha = _resolve_branch_and_sha(access, parameters)
     combined = get_json(access, f"/commits/{sha}/status", {"per_page": 100}, "The combined status")
     if not isinstance(statuses := dig(combined, "statuses"), list):
-        raise ProviderError("GitHub answered with something that is not a combined status.")
+        raise ProviderError("Unexpected response from GitHub: expected a combined status.")
     path = f"/commits/{sha}/check-runs"
-    runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The list of check runs"))
+    runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The check run list"))
     readings = [
         (_get_reading_mark(dig(status, "state")), f"{sanitise_text(dig(status, 'context'))}: {dig(status, 'state')}")
         for status in statuses
@@ -64,12 +64,13 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, Any])
         conclusion = dig(run, "conclusion") or dig(run, "status")
         readings.append((_get_reading_mark(conclusion), f"{sanitise_text(dig(run, 'name'))}: {conclusion}"))
     if not readings:
-        return _build_result(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
+        return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
     failures = [summary for mark, summary in readings if mark != "done"]
     # Also check the combined state, because GitHub lists at most 100 statuses.
-    passed = not failures and dig(combined, "state") in ("success", "pending" if not statuses else "success")
+    passing_states = ("success",) if statuses else ("success", "pending")
+    passed = not failures and dig(combined, "state") in passing_states
     summary = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(passed, f"Checks of {sha[:7]} of {branch}: {summary}.", tuple(readings))
+    return CheckResult(passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(readings))
 
 
 def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -78,7 +79,7 @@ def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) ->
     deployment = deployment_status.get_latest_deployment(access, environment, parameters.get("commit") or "")
     state = deployment_status.get_latest_state(access, deployment)
     return _build_result(
-        state == "success", f"The deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} is: {state}."
+        state == "success", f"Deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} has status “{state}”."
     )
 
 
@@ -88,7 +89,7 @@ def _resolve_branch_and_sha(access: ConnectionConfig, parameters: Mapping[str, A
         return branch, refs.expand_sha(access, parameters["commit"])
     if sha := refs.get_head_sha(access, branch):
         return branch, sha
-    raise ProviderError(f"GitHub has no branch {quote(branch)}.")
+    raise ProviderError(f"Branch {quote(branch)} not found on GitHub.")
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:

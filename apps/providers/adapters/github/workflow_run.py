@@ -41,22 +41,23 @@ def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
     run = _find_run_by_marker(access, call, attempt.marker) if attempt else None
     if run is None:
         return Observation(
-            ObservedState.OTHER, f"{describe_workflow(call)} has not been started by this step.", {"run": "absent"}
+            ObservedState.OTHER, f"This step has not started {describe_workflow(call)}.", {"run": "absent"}
         )
     return build_run_observation(call, run)
 
 
 def build_run_observation(call: ActionCall, run: Any) -> Observation:
+    """Describe a workflow run. Only a run that completed successfully is the desired state."""
     status, conclusion = refs.require_text(run, "status", expected="a run"), str(dig(run, "conclusion"))
     readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
     if status != "completed":
-        approval_note = " It waits for an approval of its environment in GitHub." if status == "waiting" else ""
-        message = f"{describe_workflow(call)} is under way ({status.replace('_', ' ')}).{approval_note}"
+        approval_note = " It is waiting for environment approval on GitHub." if status == "waiting" else ""
+        message = f"The run of {describe_workflow(call)} has not finished ({status.replace('_', ' ')}).{approval_note}"
         return Observation(ObservedState.OTHER, message, {"run": "started"}, readings, in_progress=True)
     observed_state = ObservedState.DESIRED if conclusion == "success" else ObservedState.OTHER
     return Observation(
         observed_state,
-        f"{describe_workflow(call)} ended with: {conclusion}.",
+        f"The run of {describe_workflow(call)} finished: {conclusion}.",
         {"run": conclusion},
         {**readings, "conclusion": conclusion},
     )
@@ -89,12 +90,12 @@ def classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Resp
     """Return the outcome of a dispatch. Both an empty 204 and a 200 with the run ID mean success."""
     if not response.ok:
         return outcomes.classify_failure(access, response, f"start {describe_workflow(call)} on {ref}")
-    message = f"GitHub took the order to run {describe_workflow(call)} on {ref}."
+    message = f"Triggered {describe_workflow(call)} on {ref}."
     if response.status == 204 and not response.body.strip():
         return outcomes.confirmed(response, message)
     run_id = dig(response.json(), "workflow_run_id")
     if not isinstance(run_id, int):
-        return outcomes.unconfirmed(response, "the run that was started")
+        return outcomes.unconfirmed(response, "a workflow run ID")
     return outcomes.confirmed(response, message, evidence={"run": run_id}, html_url=dig(response.json(), "html_url"))
 
 
@@ -105,7 +106,7 @@ def verify(
     if observation.seen is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
     if observation.seen is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
-        message = f"{observation.summary} Its log says why: {observation.readings.get('page')}"
+        message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
         return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
     return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
@@ -113,12 +114,12 @@ def verify(
 def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[Any]:
     """Return the workflow's `workflow_dispatch` runs, newest first. Raises ProviderError."""
     query = {"event": "workflow_dispatch"}
-    return list(paginate(access, f"{get_workflow_path(call)}/runs", query, "workflow_runs", "The list of runs"))
+    return list(paginate(access, f"{get_workflow_path(call)}/runs", query, "workflow_runs", "The workflow run list"))
 
 
 def get_workflow_path(call: ActionCall) -> str:
     """Return the workflow's API path. Raises ProviderError for an invalid file name or ID."""
-    return f"/actions/workflows/{quote_path_segment(call.parameters['workflow'], 'a workflow’s file name or id', 100)}"
+    return f"/actions/workflows/{quote_path_segment(call.parameters['workflow'], 'a workflow file name or ID', 100)}"
 
 
 def resolve_ref(access: ConnectionConfig, call: ActionCall) -> str:
@@ -136,36 +137,35 @@ def serialize_inputs(call: ActionCall) -> dict[str, str]:
 
 
 def describe_workflow(call: ActionCall) -> str:
-    return f"the workflow {call.parameters['workflow']}"
+    return f"workflow {call.parameters['workflow']}"
 
 
 def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
     """Raise AccessDeniedError unless the workflow's `run-name` includes the marker input."""
     path = _get_workflow_file(access, call)
     ref = call.parameters.get("ref") or refs.get_production_branch(access)
-    body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"The file {path} on {ref}")
+    body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"File {path} on {ref}")
     try:
         workflow_source = base64.b64decode(refs.require_text(body, "content", expected="a file")).decode(
             "utf-8", "replace"
         )
     except binascii.Error:
-        raise ProviderError(f"GitHub answered with something that is not the file {path}.") from None
+        raise ProviderError(f"GitHub returned invalid content for {path}.") from None
     marker_input = _get_marker_input(call)
     if not re.search(rf"^run-name:[^\n]*\binputs\.{re.escape(marker_input)}\b", workflow_source, re.MULTILINE):
         raise AccessDeniedError(
-            f"The workflow {path} on {ref} does not show the input “{marker_input}” in its run-name, "
-            "so its run could not be "
-            f"found again. Add the input and “run-name: … ${{{{ inputs.{marker_input} }}}}”, "
-            "or use “dispatch_unmarked”."
+            f"Cannot track runs of workflow {path} on {ref} because its run-name does not include the "
+            f"“{marker_input}” input. Add the input and “run-name: … ${{{{ inputs.{marker_input} }}}}”, or "
+            "use “dispatch_unmarked”."
         )
 
 
 def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
     """Return the repository path of the workflow file."""
-    name_or_id = quote_path_segment(call.parameters["workflow"], "a workflow’s file name or id", 100)
+    name_or_id = quote_path_segment(call.parameters["workflow"], "a workflow file name or ID", 100)
     if not name_or_id.isdigit():
         return f".github/workflows/{name_or_id}"
-    body = get_json(access, get_workflow_path(call), subject=f"The workflow {name_or_id}")
+    body = get_json(access, get_workflow_path(call), subject=f"Workflow {name_or_id}")
     return refs.require_text(body, "path", expected="a workflow").partition("@")[0]
 
 

@@ -35,13 +35,14 @@ def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     branch, commit = refs.get_target_branch(access, call), refs.resolve_sha(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        raise AccessDeniedError(f"There is no branch {branch}.")
+        raise AccessDeniedError(f"Branch {branch} not found.")
     if _is_reset(access, head_sha, commit):
-        return Observation(ObservedState.DESIRED, f"{branch} is back at {commit[:7]}.", {"head": head_sha})
-    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not at {commit[:7]}.", {"head": head_sha})
+        return Observation(ObservedState.DESIRED, f"{branch} has been reset to {commit[:7]}.", {"head": head_sha})
+    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not {commit[:7]}.", {"head": head_sha})
 
 
 def _is_reset(access: ConnectionConfig, head_sha: str, commit: str) -> bool:
+    """Return True if the head is the commit, or a direct child with identical files (what a reset creates)."""
     if head_sha == commit:
         return True
     return dig(refs.get_commit(access, head_sha), "parent_ids") == [commit] and refs.have_same_files(
@@ -55,34 +56,34 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     commit = read_prerequisite(partial(refs.resolve_sha, access, call.parameters["commit"]))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
-        return rejected_outcome(f"There is no branch {branch}. Nothing was changed.")
+        return rejected_outcome(f"Branch {branch} not found. Nothing was changed.")
     if read_prerequisite(partial(_is_reset, access, head_sha, commit)):
         return outcomes.build_already_applied(
-            f"{branch} is back at {commit[:7]} already.", {"branch": branch, "sha": head_sha}
+            f"{branch} has already been reset to {commit[:7]}.", {"branch": branch, "sha": head_sha}
         )
     backup_branch = get_backup_branch_name(branch, head_sha)
     if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
         message = (
-            f"Nothing keeps {branch} as it is now ({head_sha[:7]}): the branch {backup_branch} is missing. "
-            "Nothing was changed."
+            f"{branch} has no backup at its current commit ({head_sha[:7]}): branch {backup_branch} is "
+            "missing. Nothing was changed."
         )
-        return rejected_outcome(f"{message} Run “keep_branch” right before.", needs_operator=True)
+        return rejected_outcome(f"{message} Run “keep_branch” immediately before this step.", needs_operator=True)
     body = {
         "branch": branch,
         "start_sha": commit,
         "force": True,
-        "commit_message": f"Go back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
+        "commit_message": f"Reset to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
         "actions": [read_prerequisite(partial(_build_noop_action, access, commit))],
     }
     response = send_write(access, attempt, "POST", "/repository/commits", body)
     if not response.ok:
         return outcomes.build_failure(
-            access, response, f"set {branch} back to {commit[:7]} by force (is it protected?)"
+            access, response, f"force-reset {branch} to {commit[:7]} (the branch may be protected)"
         )
     new_commit = response.json()
     if dig(new_commit, "parent_ids") != [commit] or not isinstance(sha := dig(new_commit, "id"), str):
-        return outcomes.build_unconfirmed(response, f"a commit right after {commit[:7]}")
-    message = f"GitLab set {branch} from {head_sha[:7]} back to {commit[:7]}. {backup_branch} keeps what was there."
+        return outcomes.build_unconfirmed(response, f"a commit whose parent is {commit[:7]}")
+    message = f"Reset {branch} from {head_sha[:7]} to {commit[:7]}. The previous commits are saved in {backup_branch}."
     return outcomes.build_success(
         response, message, evidence={"branch": branch, "sha": sha}, url=dig(new_commit, "web_url")
     )
@@ -91,10 +92,10 @@ def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 def _build_noop_action(access: ConnectionConfig, commit: str) -> dict[str, Any]:
     """Return an action that rewrites one file unchanged, because GitLab rejects a commit without actions."""
     query = {"ref": commit, "recursive": "true"}
-    tree = paginate(access, "/repository/tree", query, "The files of a commit")
+    tree = paginate(access, "/repository/tree", query, "The commit's file list")
     path = next((require_text(entry, "path") for entry in tree if dig(entry, "mode") in ("100644", "100755")), "")
     if not path:
-        raise AccessDeniedError(f"{commit[:7]} has no ordinary file. Nothing was changed.")
+        raise AccessDeniedError(f"Commit {commit[:7]} contains no regular files. Nothing was changed.")
     content = revert_actions.get_file_content(access, path, commit)
     return {"action": "update", "file_path": path, "encoding": "base64", "content": content}
 
@@ -104,17 +105,18 @@ def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
     branch = refs.get_target_branch(access, call)
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        return DestructivePreview("", "", refusals=(f"There is no branch {branch} at GitLab.",))
+        return DestructivePreview(loses="", safety_copy="", refusals=(f"Branch {branch} not found on GitLab.",))
     try:
         commit = refs.resolve_sha(access, call.parameters["commit"])
     except AccessDeniedError as error:
-        return DestructivePreview("", "", refusals=(str(error),))
+        return DestructivePreview(loses="", safety_copy="", refusals=(str(error),))
     lost_commits = dig(refs.compare(access, commit, head_sha), "commits")
     first_date = dig(lost_commits, 0, "committed_date")
     return DestructivePreview(
         loses=_describe_loss(branch, commit, head_sha, len(lost_commits)),
         safety_copy=(
-            f"The branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, made by “keep_branch” before."
+            f"Branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, created by an earlier "
+            "“keep_branch” step."
         ),
         lost_from=parse_timestamp(first_date) if isinstance(first_date, str) else None,
         lost_until=datetime.now(UTC) if lost_commits else None,
@@ -125,24 +127,26 @@ def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
 def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
     """Return the reasons why this token cannot reset the branch. Raises ProviderError."""
     path = f"/repository/branches/{quote(branch, safe='')}"
-    branch_details = get_json_or_none(access, path, subject=f"The branch {branch}")
+    branch_details = get_json_or_none(access, path, subject=f"Branch {branch}")
     if not dig(branch_details, "protected"):
         return []
     protection = get_json_or_none(
-        access, f"/protected_branches/{quote(branch, safe='')}", subject=f"The protection of {branch}"
+        access, f"/protected_branches/{quote(branch, safe='')}", subject=f"Branch protection for {branch}"
     )
     if dig(protection, "allow_force_push") and dig(branch_details, "can_push") is not False:
         return []
     if dig(branch_details, "can_push") is False:
-        return [f"{branch} is protected, and the token's user may not push to it."]
-    return [f"The protection of {branch} forbids force pushes. A maintainer of the project has to allow them."]
+        return [f"{branch} is protected, and the token's user does not have push access."]
+    return [f"Branch protection blocks force pushes to {branch}. Ask a project maintainer to allow them."]
 
 
 def _describe_loss(branch: str, commit: str, head_sha: str, count: int) -> str:
     if not count:
-        return f"No commit: {commit[:7]} has all that {branch} has now."
+        return f"No commits: {commit[:7]} already includes every commit on {branch}."
     count_text = "1 commit" if count == 1 else f"{count} commits"
-    return f"{count_text} of {branch} after {commit[:7]}, up to {head_sha[:7]}; tell everybody who has fetched them."
+    return (
+        f"{count_text} on {branch} after {commit[:7]}, up to {head_sha[:7]}. Notify anyone who has fetched the branch."
+    )
 
 
 RESET_HANDLER = ActionHandler(_observe_reset, _reset_branch)

@@ -34,13 +34,13 @@ def _observe_branch_from_source(
     branch, source = call.parameters["branch"], call.parameters["source"]
     source_sha, head_sha = refs.resolve_sha(access, source), refs.get_head_sha(access, branch)
     if not head_sha:
-        message = f"There is no branch {branch} yet; {source} is {source_sha[:7]}."
+        message = f"Branch {branch} does not exist yet. {source} is at {source_sha[:7]}."
         return Observation(ObservedState.OTHER, message, {"branch": "absent", "source": source_sha})
     if refs.is_ancestor(access, source_sha, head_sha):
         return Observation(
-            ObservedState.DESIRED, f"{branch} begins at {source} ({source_sha[:7]}).", {"branch": head_sha}
+            ObservedState.DESIRED, f"{branch} is based on {source} ({source_sha[:7]}).", {"branch": head_sha}
         )
-    message = f"{branch} is there already, but at {head_sha[:7]}, which does not come from {source} ({source_sha[:7]})."
+    message = f"{branch} already exists at {head_sha[:7]} and is not based on {source} ({source_sha[:7]})."
     return Observation(ObservedState.OTHER, message, {"branch": head_sha, "source": source_sha})
 
 
@@ -54,24 +54,22 @@ def _observe_backup(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     branch = refs.get_target_branch(access, call)
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        raise AccessDeniedError(f"There is no branch {branch}, so there is nothing to keep.")
+        raise AccessDeniedError(f"Cannot back up {branch}: branch not found.")
     backup_branch = get_backup_branch_name(branch, head_sha)
     if refs.get_head_sha(access, backup_branch) == head_sha:
         return Observation(
             ObservedState.DESIRED,
-            f"{branch} as it is now ({head_sha[:7]}) is kept as {backup_branch}.",
+            f"{branch} ({head_sha[:7]}) is backed up as {backup_branch}.",
             {"head": head_sha},
         )
-    return Observation(
-        ObservedState.OTHER, f"{branch} as it is now ({head_sha[:7]}) is not kept yet.", {"head": head_sha}
-    )
+    return Observation(ObservedState.OTHER, f"{branch} ({head_sha[:7]}) is not backed up yet.", {"head": head_sha})
 
 
 def _create_backup(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     branch = read_prerequisite(partial(refs.get_target_branch, access, call))
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if not head_sha:
-        return rejected_outcome(f"There is no branch {branch}, so there is nothing to keep. Nothing was changed.")
+        return rejected_outcome(f"Cannot back up {branch}: branch not found. Nothing was changed.")
     return create_branch(
         access, attempt, get_backup_branch_name(branch, head_sha), head_sha, f"{branch} ({head_sha[:7]})"
     )
@@ -83,11 +81,11 @@ def create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: str
     if response.status == 400 and "already exists" in extract_error_text(access, response).lower():
         return _classify_existing_branch(access, branch, sha)
     if not response.ok:
-        return outcomes.build_failure(access, response, f"make the branch {branch} from {source}")
+        return outcomes.build_failure(access, response, f"create branch {branch} from {source}")
     body = response.json()
     if dig(body, "name") != branch or dig(body, "commit", "id") != sha:
-        return outcomes.build_unconfirmed(response, f"the branch {branch} at {sha[:7]}")
-    message = f"GitLab made the branch {branch} from {source}."
+        return outcomes.build_unconfirmed(response, f"branch {branch} at {sha[:7]}")
+    message = f"Created branch {branch} from {source}."
     return outcomes.build_success(response, message, evidence={"branch": branch, "sha": sha}, url=dig(body, "web_url"))
 
 
@@ -96,10 +94,10 @@ def _classify_existing_branch(access: ConnectionConfig, branch: str, sha: str) -
     head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
     if head_sha == sha:
         return outcomes.build_already_applied(
-            f"The branch {branch} is there already, at {sha[:7]}.", {"branch": branch, "sha": sha}
+            f"Branch {branch} already exists at {sha[:7]}.", {"branch": branch, "sha": sha}
         )
-    message = f"GitLab has a branch {branch} already, at {head_sha[:7]} and not at {sha[:7]}. It was left as it is."
-    return rejected_outcome(f"{message} Choose another name, or look what is on it.", needs_operator=True)
+    message = f"Branch {branch} already exists at {head_sha[:7]} instead of {sha[:7]} and was not changed."
+    return rejected_outcome(f"{message} Choose another name, or review the existing branch.", needs_operator=True)
 
 
 def _observe_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -107,13 +105,13 @@ def _observe_restore_branch(access: ConnectionConfig, call: ActionCall, attempt:
     commit = refs.resolve_sha(access, call.parameters["commit"])
     head_sha = refs.get_head_sha(access, branch)
     if not head_sha:
-        message = f"There is no branch {branch} yet; it would have the files of {commit[:7]}."
+        message = f"Branch {branch} does not exist yet. It will be created with the contents of {commit[:7]}."
         return Observation(ObservedState.OTHER, message, {"branch": "absent", "commit": commit})
     if refs.have_same_files(access, head_sha, commit):
         return Observation(
-            ObservedState.DESIRED, f"{branch} has exactly the files of {commit[:7]}.", {"branch": head_sha}
+            ObservedState.DESIRED, f"{branch} matches the contents of {commit[:7]}.", {"branch": head_sha}
         )
-    message = f"{branch} is there already, at {head_sha[:7]}, with other files than {commit[:7]}."
+    message = f"{branch} already exists at {head_sha[:7]}, and its contents differ from {commit[:7]}."
     return Observation(ObservedState.OTHER, message, {"branch": head_sha, "commit": commit})
 
 
@@ -124,30 +122,28 @@ def _create_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: 
     base = read_prerequisite(partial(refs.get_production_branch, access))
     base_sha = read_prerequisite(partial(refs.get_head_sha, access, base))
     if not base_sha:
-        return rejected_outcome(f"There is no branch {base} to build on. Nothing was changed.")
+        return rejected_outcome(f"Base branch {base} not found. Nothing was changed.")
     if read_prerequisite(partial(refs.get_head_sha, access, branch)):
-        message = f"GitLab has a branch {branch} already, with other files than {commit[:7]}. Nothing was changed."
+        message = f"Branch {branch} already exists, and its contents differ from {commit[:7]}. Nothing was changed."
         return rejected_outcome(f"{message} Choose another name.", needs_operator=True)
     actions = read_prerequisite(partial(revert_actions.build_actions, access, base_sha, commit))
     if not actions:
         return rejected_outcome(
-            f"{base} has exactly the files of {commit[:7]} already. Nothing was changed, nothing has to be."
+            f"{base} already matches the contents of {commit[:7]}, so there is nothing to restore. Nothing was changed."
         )
     body = {
         "branch": branch,
         "start_sha": base_sha,
-        "commit_message": (
-            f"Go back to the state of {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
-        ),
+        "commit_message": (f"Roll back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"),
         "actions": actions,
     }
     response = send_write(access, attempt, "POST", "/repository/commits", body)
     if not response.ok:
-        return outcomes.build_failure(access, response, f"make the branch {branch} with the files of {commit[:7]}")
+        return outcomes.build_failure(access, response, f"create branch {branch} with the contents of {commit[:7]}")
     new_commit = response.json()
     if not isinstance(sha := dig(new_commit, "id"), str) or base_sha not in (dig(new_commit, "parent_ids") or []):
         return outcomes.build_unconfirmed(response, "the commit")
-    message = f"GitLab made the branch {branch} from {base}, with the files of {commit[:7]}."
+    message = f"Created branch {branch} from {base} with the contents of {commit[:7]}."
     return outcomes.build_success(
         response, message, evidence={"branch": branch, "sha": sha}, url=dig(new_commit, "web_url")
     )

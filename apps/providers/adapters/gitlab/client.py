@@ -56,8 +56,8 @@ def get_project_path(access: ConnectionConfig) -> str:
     project = access.settings.get("project", "")
     if not (re.fullmatch(r"[1-9][0-9]{0,11}", project) or _PROJECT_PATH_RE.match(project)):
         raise AccessDeniedError(
-            f"“{sanitise_text(project)}” cannot be a GitLab project: write its path, such as group/portal, "
-            "or its number."
+            f"Invalid GitLab project “{sanitise_text(project)}”: expected a path, such as group/portal, or a "
+            "project ID."
         )
     return f"/api/v4/projects/{quote(project, safe='')}"
 
@@ -67,10 +67,7 @@ def validate_ref_name(name: Any) -> str:
     ref_name = str(name)
     if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
         return ""
-    return (
-        f"“{sanitise_text(ref_name)}” cannot be the name of a branch or tag: use letters, digits, “/”, “.”, "
-        "“_” and “-”."
-    )
+    return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:
@@ -100,9 +97,9 @@ def _flatten_messages(value: Any) -> Iterator[str]:
 class ProjectMovedError(AccessDeniedError):
     """The project was renamed or transferred, and GitLab redirected to its numeric ID."""
 
-    def __init__(self, number: str) -> None:
-        super().__init__("The project was renamed or transferred, and GitLab does not tell its new path.")
-        self.project_id = number
+    def __init__(self, project_id: str) -> None:
+        super().__init__("The project was renamed or transferred, and GitLab did not return the new path.")
+        self.project_id = project_id
 
 
 def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
@@ -111,10 +108,10 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     if redirect and response.status in (301, 302, 307, 308) and redirect[1] != access.settings.get("project"):
         return ProjectMovedError(redirect[1])
     error_text = extract_error_text(access, response)
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
     message = (
-        f"{subject} could not be read: GitLab answered {response.status}.{detail}{get_token_hint(response, error_text)}"
+        f"{subject} could not be read: GitLab returned {response.status}.{detail}{get_token_hint(response, error_text)}"
     )
     return (AccessDeniedError if is_permanent else ProviderError)(message)
 
@@ -122,11 +119,11 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
 def get_token_hint(response: Response, error_text: str) -> str:
     """Return a troubleshooting hint for a token-related error, or ""."""
     if "insufficient_scope" in response.body[:2000].decode("utf-8", "replace"):
-        return " The token needs the scope “api”."
+        return " The token requires the “api” scope."
     if response.status in (401, 403):
-        return " Check the token, its scope and the role of its user in the project."
+        return " Check the token, its scopes and its user's project role."
     may_be_hidden = response.status == 404 and "project" in error_text.lower()
-    return " GitLab also answers 404 for what the token may not see." if may_be_hidden else ""
+    return " GitLab also returns 404 for resources that the token cannot access." if may_be_hidden else ""
 
 
 def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
@@ -156,7 +153,7 @@ def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) ->
             raise build_read_error(access, response, subject)
         items = response.json()
         if not isinstance(items, list):
-            raise ProviderError(f"GitLab answered with something that is not a list when asked for {subject}.")
+            raise ProviderError(f"{subject} could not be read: GitLab did not return a list.")
         yield from items
         page = response.headers.get("x-next-page", "").strip()
         if not page.isdigit():
@@ -168,9 +165,9 @@ def send_write(access: ConnectionConfig, attempt: AttemptContext, method: str, p
     return API.mutate(access, attempt, method, get_project_path(access) + path, body=body)
 
 
-def require_text(body: Any, *path: str | int, expected: str = "an answer") -> str:
+def require_text(body: Any, *path: str | int, expected: str = "a non-empty value") -> str:
     """Return the non-empty string at `path`. Raises ProviderError, so a missing value is never taken as valid."""
     text = dig(body, *path)
     if not isinstance(text, str) or not text:
-        raise ProviderError(f"GitLab answered with something that is not {expected}.")
+        raise ProviderError(f"Unexpected response from GitLab: expected {expected}.")
     return text

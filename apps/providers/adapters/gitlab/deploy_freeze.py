@@ -34,7 +34,7 @@ def list_periods(access: ConnectionConfig) -> list[Any]:
     """Return all freeze periods of the project. Raises ProviderError."""
     periods = list(paginate(access, "/freeze_periods", {}, "The freeze periods"))
     if any(not isinstance(dig(period, "freeze_start"), str) for period in periods):
-        raise ProviderError("GitLab answered with something that is not a list of freeze periods.")
+        raise ProviderError("Unexpected response from GitLab: expected a list of freeze periods.")
     return periods
 
 
@@ -57,34 +57,34 @@ def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: Attem
 
 def _observe_freeze(access: ConnectionConfig, *, want_frozen: bool) -> Observation:
     is_frozen = bool(list_portal_periods(access))
-    message = f"Deployments of the project are {'frozen' if is_frozen else 'not frozen'} by us."
+    message = f"Project deployments are {'frozen' if is_frozen else 'not frozen'} by the portal."
     observed_state = ObservedState.DESIRED if is_frozen is want_frozen else ObservedState.OTHER
     return Observation(observed_state, message, {"freeze": "frozen" if is_frozen else "free"})
 
 
 def _freeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     if read_prerequisite(partial(list_portal_periods, access)):
-        return outcomes.build_already_applied("Deployments of the project are frozen by us already.")
+        return outcomes.build_already_applied("Project deployments are already frozen by the portal.")
     response = send_write(access, attempt, "POST", "/freeze_periods", PORTAL_FREEZE_PERIOD)
     if not response.ok:
         return outcomes.build_failure(access, response, "freeze the project's deployments")
     if dig(response.json(), "freeze_start") != PORTAL_FREEZE_PERIOD["freeze_start"]:
         return outcomes.build_unconfirmed(response, "a freeze period")
-    message = "GitLab froze the project's deployments: pipelines that respect CI_DEPLOY_FREEZE hold them back."
+    message = "Created a deployment freeze in GitLab. Pipelines that check CI_DEPLOY_FREEZE will not deploy."
     return outcomes.build_success(response, message, evidence={"freeze_period": dig(response.json(), "id")})
 
 
 def _unfreeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete the portal's freeze period, including duplicates created by concurrent freezes."""
-    outcome = outcomes.build_already_applied("Deployments of the project are not frozen by us.")
+    outcome = outcomes.build_already_applied("Project deployments are not frozen by the portal.")
     for period in read_prerequisite(partial(list_portal_periods, access)):
         response = send_write(access, attempt, "DELETE", f"/freeze_periods/{dig(period, 'id')}")
         if response.status not in (204, 404):
-            operation = "lift the freeze of the project's deployments"
+            operation = "lift the deployment freeze"
             if response.ok:
-                return outcomes.build_unconfirmed(response, "the end of the freeze")
+                return outcomes.build_unconfirmed(response, "confirmation that the freeze was lifted")
             return outcomes.build_failure(access, response, operation)
-        outcome = outcomes.build_success(response, "GitLab lifted the freeze of the project's deployments.")
+        outcome = outcomes.build_success(response, "Lifted the deployment freeze in GitLab.")
     return outcome
 
 

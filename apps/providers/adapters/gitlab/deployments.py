@@ -38,14 +38,14 @@ IN_PROGRESS_STATUSES = ("created", "running", "blocked")
 def list_deployments(access: ConnectionConfig, environment: str) -> list[Any]:
     """Return an environment's recent deployments, newest first. Raises AccessDeniedError if there are none."""
     query = {"environment": environment, "order_by": "id", "sort": "desc"}
-    deployments = list(paginate(access, "/deployments", query, "The list of deployments"))
+    deployments = list(paginate(access, "/deployments", query, "The deployment list"))
     if any(
         not isinstance(dig(deployment, "id"), int) or not isinstance(dig(deployment, "sha"), str)
         for deployment in deployments
     ):
-        raise ProviderError("GitLab answered with something that is not a list of deployments.")
+        raise ProviderError("Unexpected response from GitLab: expected a list of deployments.")
     if not deployments:
-        raise AccessDeniedError(f"GitLab knows no deployment to {environment}.")
+        raise AccessDeniedError(f"No deployment to {environment} found on GitLab.")
     return deployments
 
 
@@ -57,7 +57,7 @@ def get_latest_deployment(access: ConnectionConfig, environment: str, commit: st
         if not commit or dig(deployment, "sha").startswith(commit)
     ]
     if not matches:
-        raise AccessDeniedError(f"GitLab knows no deployment of {commit[:7]} to {environment}.")
+        raise AccessDeniedError(f"No deployment of {commit[:7]} to {environment} found on GitLab.")
     return matches[0]
 
 
@@ -66,7 +66,7 @@ def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     deployment = get_latest_deployment(access, parameters["environment"], parameters.get("commit") or "")
     status = require_text(deployment, "status", expected="a deployment")
     observed_state = ObservedState.DESIRED if status == STATUS_BY_STATE[parameters["state"]] else ObservedState.OTHER
-    message = f"The deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} is: {status}."
+    message = f"Deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} has status “{status}”."
     return Observation(observed_state, message, {"deployment": dig(deployment, "id"), "state": status})
 
 
@@ -77,20 +77,21 @@ def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     )
     if dig(deployment, "deployable"):
         message = (
-            f"The newest deployment to {parameters['environment']} belongs to a job, whose end alone says how it fares."
+            f"The status of the latest deployment to {parameters['environment']} is set by its CI job and "
+            "cannot be changed."
         )
-        return rejected_outcome(f"{message} Nothing was changed. Leave this step out with GitLab.")
+        return rejected_outcome(f"{message} Nothing was changed. Remove this step when using GitLab.")
     desired_status = STATUS_BY_STATE[parameters["state"]]
     response = send_write(access, attempt, "PUT", f"/deployments/{dig(deployment, 'id')}", {"status": desired_status})
     if not response.ok:
         return outcomes.build_failure(
-            access, response, f"set the deployment to {parameters['environment']} to “{desired_status}”"
+            access, response, f"set the {parameters['environment']} deployment status to “{desired_status}”"
         )
     if dig(response.json(), "status") != desired_status:
         return outcomes.build_unconfirmed(response, f"the status “{desired_status}”")
     message = (
-        f"GitLab shows the deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} as "
-        f"“{desired_status}”."
+        f"Marked the deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} as "
+        f"“{desired_status}” on GitLab."
     )
     return outcomes.build_success(response, message, evidence={"deployment": dig(deployment, "id")})
 
@@ -107,10 +108,10 @@ def resolve_rollback_target(access: ConnectionConfig, call: ActionCall) -> Resol
         (deployment for deployment in successful if dig(deployment, "sha") != dig(successful, 0, "sha")), None
     )
     if previous is None:
-        raise AccessDeniedError(f"GitLab knows no earlier release of {environment} that was deployed. Name a commit.")
+        raise AccessDeniedError(f"No earlier successful deployment to {environment} found on GitLab. Specify a commit.")
     message = (
-        f"{environment} goes back from {dig(successful, 0, 'sha')[:7]} to {dig(previous, 'sha')[:7]} "
-        f"({dig(previous, 'ref')})."
+        f"{environment} will be rolled back from {dig(successful, 0, 'sha')[:7]} to "
+        f"{dig(previous, 'sha')[:7]} ({dig(previous, 'ref')})."
     )
     return ResolvedParameters({"commit": dig(previous, "sha")}, (("ok", message),))
 
@@ -128,7 +129,7 @@ def _observe_rollback(access: ConnectionConfig, call: ActionCall, attempt: Attem
         raise AccessDeniedError(f"No deployment to {environment} has succeeded yet.")
     status, sha = dig(current, "status"), dig(current, "sha")
     if sha == target_sha and status in IN_PROGRESS_STATUSES:
-        approval_note = " It waits for an approval in GitLab." if status == "blocked" else ""
+        approval_note = " The deployment is waiting for approval in GitLab." if status == "blocked" else ""
         message = f"{sha[:7]} is being deployed to {environment}.{approval_note}"
         return Observation(ObservedState.OTHER, message, {"deployed": "under way"}, in_progress=True)
     has_failed = dig(deployments, 0, "sha") == target_sha and dig(deployments, 0, "status") in (
@@ -138,7 +139,9 @@ def _observe_rollback(access: ConnectionConfig, call: ActionCall, attempt: Attem
     )
     readings = {"failed": f"{dig(deployments, 0, 'id')}"} if has_failed else {}
     observed_state = ObservedState.DESIRED if sha == target_sha else ObservedState.OTHER
-    message = f"{environment} has {sha[:7]}" + (f"; deploying {target_sha[:7]} has failed." if has_failed else ".")
+    message = f"{environment} is running {sha[:7]}" + (
+        f"; the deployment of {target_sha[:7]} failed." if has_failed else "."
+    )
     return Observation(observed_state, message, {"deployed": sha}, readings)
 
 
@@ -150,7 +153,7 @@ def _verify_rollback(
     if observation.seen is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary)
     if observation.readings.get("failed") not in (None, baseline_failure):
-        return Verification(VerificationStatus.VIOLATED, f"{observation.summary} The log of its job says why.")
+        return Verification(VerificationStatus.VIOLATED, f"{observation.summary} See the job log for details.")
     return Verification(VerificationStatus.NOT_YET, observation.summary)
 
 
@@ -168,17 +171,17 @@ def _roll_back(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
     )
     job_id = dig(target_deployment, "deployable", "id")
     if not isinstance(job_id, int):
-        message = f"GitLab has no job that has deployed {target_sha[:7]} to {environment}. Nothing was changed."
+        message = f"No GitLab job found that deployed {target_sha[:7]} to {environment}. Nothing was changed."
         return rejected_outcome(
-            f"{message} Choose a commit that was deployed there, or start a pipeline.", needs_operator=True
+            f"{message} Choose a previously deployed commit, or run a pipeline.", needs_operator=True
         )
     response = send_write(access, attempt, "POST", f"/jobs/{job_id}/retry")
-    operation = f"deploy {target_sha[:7]} to {environment} again"
+    operation = f"redeploy {target_sha[:7]} to {environment}"
     if not response.ok:
         return outcomes.build_failure(access, response, operation)
     if not isinstance(dig(response.json(), "id"), int):
         return outcomes.build_unconfirmed(response, "a job")
-    message = f"GitLab runs the job again that deployed {target_sha[:7]} to {environment}."
+    message = f"GitLab is re-running the job that deployed {target_sha[:7]} to {environment}."
     return outcomes.build_success(
         response, message, evidence={"job": dig(response.json(), "id")}, url=dig(response.json(), "web_url")
     )

@@ -34,16 +34,16 @@ from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
 def get_merge_request(access: ConnectionConfig, number: int) -> Any:
     """Return a merge request by its `iid`. Raises ProviderError."""
-    body = get_json(access, f"/merge_requests/{number}", subject=f"The merge request !{number}")
+    body = get_json(access, f"/merge_requests/{number}", subject=f"Merge request !{number}")
     if dig(body, "iid") != number:
-        raise ProviderError(f"GitLab answered with something that is not the merge request !{number}.")
+        raise ProviderError(f"Unexpected response from GitLab: expected merge request !{number}.")
     return body
 
 
 def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened") -> Any:
     """Return the latest merge request with this source branch, or None. Raises ProviderError."""
     query = {"source_branch": branch, "state": state, "order_by": "created_at", "sort": "desc"}
-    merge_requests = paginate(access, "/merge_requests", query, "The list of merge requests")
+    merge_requests = paginate(access, "/merge_requests", query, "The merge request list")
     return next(
         (merge_request for merge_request in merge_requests if dig(merge_request, "source_branch") == branch), None
     )
@@ -56,14 +56,11 @@ def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext |
     """
     reference_pattern = re.compile(rf"\breverts?\s+(?:merge request\s+)?(?:[\w./-]+)?!{number}\b", re.IGNORECASE)
     query = {"state": "all", "order_by": "created_at", "sort": "desc"}
-    for merge_request in paginate(access, "/merge_requests", query, "The list of merge requests"):
+    for merge_request in paginate(access, "/merge_requests", query, "The merge request list"):
         description = str(dig(merge_request, "description") or "")
         has_marker = attempt is not None and attempt.marker in description
-        if (has_marker or reference_pattern.search(description)) and dig(merge_request, "state") in (
-            "opened",
-            "locked",
-            "merged",
-        ):
+        is_open_or_merged = dig(merge_request, "state") in ("opened", "locked", "merged")
+        if (has_marker or reference_pattern.search(description)) and is_open_or_merged:
             return merge_request
     return None
 
@@ -76,10 +73,13 @@ def get_merged_sha(access: ConnectionConfig, merge_request: Any) -> str:
     if sha := dig(merge_request, "merge_commit_sha") or dig(merge_request, "squash_commit_sha"):
         return str(sha)
     number = dig(merge_request, "iid")
-    commits = list(paginate(access, f"/merge_requests/{number}/commits", {}, f"The commits of !{number}"))
+    commits = list(paginate(access, f"/merge_requests/{number}/commits", {}, f"The commits in !{number}"))
     if len(commits) != 1:
-        message = f"!{number} was merged as {len(commits)} commits without a merge, and GitLab reverts one at a time."
-        raise AccessDeniedError(f"{message} Use “restore_branch” with the commit before it.")
+        message = (
+            f"!{number} was merged as {len(commits)} commits without a merge commit, and GitLab can only revert "
+            "one commit at a time."
+        )
+        raise AccessDeniedError(f"{message} Use “restore_branch” with the last commit before the merge.")
     return str(dig(commits, 0, "id"))
 
 
@@ -87,25 +87,24 @@ def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: Attempt
     number = int(call.parameters["pull_request"])
     original = get_merge_request(access, number)
     if dig(original, "state") != "merged":
-        raise AccessDeniedError(f"The merge request !{number} is not merged, so there is nothing to revert.")
+        raise AccessDeniedError(f"Cannot revert merge request !{number} because it is not merged.")
     identity = {"reverted": "no", "merged_as": get_merged_sha(access, original)}
     revert = find_revert(access, number, attempt)
     if revert is None:
         summary = f"No merge request reverts !{number} ({sanitise_text(dig(original, 'title'))}) yet."
         return Observation(ObservedState.OTHER, summary, identity)
-    summary = f"The merge request !{dig(revert, 'iid')} reverts !{number}; it is {dig(revert, 'state')}."
+    summary = f"Merge request !{dig(revert, 'iid')} ({dig(revert, 'state')}) reverts !{number}."
     return Observation(
         ObservedState.DESIRED, summary, {**identity, "reverted": "yes"}, {"page": str(dig(revert, "web_url"))}
     )
 
 
 def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Commit the revert on a new branch and open a merge request for it, without merging."""
     number = int(call.parameters["pull_request"])
     original = read_prerequisite(partial(get_merge_request, access, number))
-    sha, target_branch = (
-        read_prerequisite(partial(get_merged_sha, access, original)),
-        str(dig(original, "target_branch")),
-    )
+    sha = read_prerequisite(partial(get_merged_sha, access, original))
+    target_branch = str(dig(original, "target_branch"))
     branch = f"revert-{number}-{sha[:8]}"
     branch_outcome = _prepare_revert_branch(access, attempt, branch, target_branch, sha, number)
     if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
@@ -131,13 +130,13 @@ def _prepare_revert_branch(
         if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
             return branch_outcome
     elif _is_revert_commit(read_prerequisite(partial(refs.get_commit, access, head_sha)), sha, number):
-        return outcomes.build_already_applied(f"The branch {branch} has the reverting commit already.")
+        return outcomes.build_already_applied(f"Branch {branch} already contains the revert commit.")
     path = f"/repository/commits/{sha}/revert"
     response = send_write(access, attempt, "POST", path, {"branch": branch})
     if response.ok and isinstance(dig(response.json(), "id"), str):
-        return outcomes.build_success(response, f"GitLab reverted {sha[:7]} on {branch}.")
+        return outcomes.build_success(response, f"Reverted {sha[:7]} on {branch}.")
     if response.status != 400:
-        operation = f"revert {sha[:7]} on the branch {branch}"
+        operation = f"revert {sha[:7]} on branch {branch}"
         return (
             outcomes.build_unconfirmed(response, "a commit")
             if response.ok
@@ -146,7 +145,7 @@ def _prepare_revert_branch(
     error_text, cleanup_note = extract_error_text(access, response), _delete_branch(access, attempt, branch)
     message = f"GitLab could not revert {sha[:7]}: “{error_text}”. Production was not changed.{cleanup_note}"
     return rejected_outcome(
-        f"{message} Revert it by hand, or use “restore_branch”.", needs_operator=True, response=response
+        f"{message} Revert the commit manually, or use “restore_branch”.", needs_operator=True, response=response
     )
 
 
@@ -163,15 +162,15 @@ def _delete_branch(access: ConnectionConfig, attempt: AttemptContext, branch: st
         deleted = response.status in (204, 404)
     except (NotSentError, ResponseLostError):
         deleted = False
-    return "" if deleted else f" The branch {branch} is left over: delete it."
+    return "" if deleted else f" Could not delete the unused branch {branch}. Delete it manually."
 
 
 def _observe_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     branch = call.parameters["branch"]
     merge_request = find_for_branch(access, branch)
     if merge_request is None:
-        return Observation(ObservedState.OTHER, f"No merge request is open for {branch}.", {"merge_request": "none"})
-    summary = f"The merge request !{dig(merge_request, 'iid')} for {branch} is {dig(merge_request, 'state')}."
+        return Observation(ObservedState.OTHER, f"No open merge request for {branch}.", {"merge_request": "none"})
+    summary = f"Found merge request !{dig(merge_request, 'iid')} ({dig(merge_request, 'state')}) for {branch}."
     return Observation(ObservedState.DESIRED, summary, {"merge_request": dig(merge_request, "iid")})
 
 
@@ -198,7 +197,7 @@ def _create_merge_request(
     body["description"] = f"{description}\n\n<!-- {attempt.marker} -->"
     response = send_write(access, attempt, "POST", "/merge_requests", body)
     if response.status == 409 and (existing := read_prerequisite(partial(find_for_branch, access, branch))):
-        message = f"The merge request !{dig(existing, 'iid')} for {branch} is open already."
+        message = f"Merge request !{dig(existing, 'iid')} for {branch} is already open."
         return outcomes.build_already_applied(
             message, {"merge_request": dig(existing, "iid")}, dig(existing, "web_url")
         )
@@ -207,7 +206,7 @@ def _create_merge_request(
     merge_request = response.json()
     if not isinstance(number := dig(merge_request, "iid"), int):
         return outcomes.build_unconfirmed(response, "a merge request")
-    message = f"GitLab opened the merge request !{number}. It is not merged yet."
+    message = f"Opened merge request !{number}. It is not merged yet."
     return outcomes.build_success(
         response, message, evidence={"merge_request": number}, url=dig(merge_request, "web_url")
     )

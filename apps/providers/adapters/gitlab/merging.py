@@ -32,40 +32,38 @@ MERGE_FAILURE_KEY = "why it is not merged"
 
 
 def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the merge request is merged. A merge error or failed pipeline is recorded in the readings."""
     merge_request = _find_merge_request(access, call)
     if merge_request is None:
-        summary = f"There is no merge request for {_describe_target(call)} yet; it is looked for when this step runs."
+        summary = f"No merge request found for {_describe_target(call)} yet. The step will check again when it runs."
         return Observation(ObservedState.UNREADABLE, summary)
-    number, title, state = (
-        dig(merge_request, "iid"),
-        sanitise_text(dig(merge_request, "title")),
-        dig(merge_request, "state"),
-    )
+    number, state = dig(merge_request, "iid"), dig(merge_request, "state")
+    title = sanitise_text(dig(merge_request, "title"))
     if state == "merged":
-        return Observation(
-            ObservedState.DESIRED, f"The merge request !{number} ({title}) is merged.", {"merged": "yes"}
-        )
+        return Observation(ObservedState.DESIRED, f"Merge request !{number} ({title}) is merged.", {"merged": "yes"})
     if state == "closed":
-        summary = f"The merge request !{number} ({title}) was closed without being merged."
+        summary = f"Merge request !{number} ({title}) was closed without merging."
         return Observation(ObservedState.OTHER, summary, {"merged": "closed"})
     identity = {"merged": "no", "head": refs.require_text(merge_request, "sha", expected="a merge request")}
     if merge_error := sanitise_text(dig(merge_request, "merge_error")):
         return Observation(
             ObservedState.OTHER,
-            f"GitLab did not merge !{number}: “{merge_error}”.",
+            f"GitLab could not merge !{number}: “{merge_error}”.",
             identity,
             {MERGE_FAILURE_KEY: merge_error},
         )
     if dig(merge_request, "merge_when_pipeline_succeeds"):
-        summary = f"The merge request !{number} ({title}) is merged as soon as its checks have passed."
+        summary = f"Merge request !{number} ({title}) will be merged when its checks pass."
         return Observation(ObservedState.OTHER, summary, identity)
     pipeline_status = dig(merge_request, "head_pipeline", "status")
     if dig(merge_request, "detailed_merge_status") == "ci_must_pass" and pipeline_status in FAILED_STATUSES:
-        summary = f"The merge request !{number} ({title}) is open, and its pipeline ended with: {pipeline_status}."
+        summary = (
+            f"Merge request !{number} ({title}) is open, and its pipeline finished with status “{pipeline_status}”."
+        )
         return Observation(
             ObservedState.OTHER, summary, identity, {MERGE_FAILURE_KEY: f"its pipeline ended with: {pipeline_status}"}
         )
-    return Observation(ObservedState.OTHER, f"The merge request !{number} ({title}) is open.", identity)
+    return Observation(ObservedState.OTHER, f"Merge request !{number} ({title}) is open.", identity)
 
 
 def _verify(
@@ -76,7 +74,7 @@ def _verify(
         return Verification(VerificationStatus.SATISFIED, observation.summary)
     if MERGE_FAILURE_KEY in observation.readings:
         return Verification(
-            VerificationStatus.VIOLATED, f"{observation.summary} It is not merged. Look at the checks it failed."
+            VerificationStatus.VIOLATED, f"{observation.summary} It was not merged. Review the failed checks on GitLab."
         )
     return Verification(VerificationStatus.NOT_YET, observation.summary)
 
@@ -86,7 +84,7 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     merge_request = read_prerequisite(partial(_find_merge_request, access, call))
     if merge_request is None:
         return rejected_outcome(
-            f"There is no merge request for {_describe_target(call)}. Nothing was changed. Open it first."
+            f"No merge request found for {_describe_target(call)}. Nothing was changed. Open a merge request first."
         )
     number = int(dig(merge_request, "iid"))
     details = read_prerequisite(partial(merge_requests.get_merge_request, access, number))  # lists omit the pipeline
@@ -100,14 +98,12 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     response = send_write(access, attempt, "PUT", f"/merge_requests/{number}/merge", body)
     if not response.ok:
         return _build_merge_failure(access, response, details)
-    is_merged, auto_merge = (
-        dig(response.json(), "state") == "merged",
-        dig(response.json(), "merge_when_pipeline_succeeds"),
-    )
+    is_merged = dig(response.json(), "state") == "merged"
+    auto_merge = dig(response.json(), "merge_when_pipeline_succeeds")
     if dig(response.json(), "iid") != number or not (is_merged or auto_merge):
-        return outcomes.build_unconfirmed(response, "the merge")
-    result_text = "merged it" if is_merged else "merges it when its pipeline has passed"
-    message = f"GitLab took the merge request !{number} and {result_text}."
+        return outcomes.build_unconfirmed(response, "a merge confirmation")
+    result_text = "was merged" if is_merged else "will be merged when its pipeline passes"
+    message = f"Merge request !{number} {result_text}."
     return outcomes.build_success(response, message, url=dig(details, "web_url"))
 
 
@@ -120,9 +116,7 @@ def _add_to_merge_train(
     response = send_write(access, attempt, "POST", f"/merge_trains/merge_requests/{number}", body)
     if response.status not in (201, 202):
         return _build_merge_failure(access, response, merge_request)
-    message = (
-        f"GitLab put the merge request !{number} on the merge train, and merges it when the train's checks have passed."
-    )
+    message = f"Added merge request !{number} to the merge train. It will be merged when the train's checks pass."
     return outcomes.build_success(response, message, url=dig(merge_request, "web_url"))
 
 
@@ -132,17 +126,21 @@ def _build_merge_failure(access: ConnectionConfig, response: Response, merge_req
     error_text = extract_error_text(access, response)
     head_changed = response.status == 409 and "sha" in error_text.lower()
     if head_changed or (response.status in (405, 406, 422) and merge_status in PENDING_MERGE_STATUSES):
-        message = f"The merge request !{number} was changed just now, or GitLab still looks at it: “{error_text}”."
-        return Outcome(OutcomeKind.RETRY_LATER, f"{message} It was not merged.", response.status, 3.0, retryable=True)
+        message = f"Merge request !{number} was just modified, or GitLab is still checking it: “{error_text}”."
+        return Outcome(
+            OutcomeKind.RETRY_LATER,
+            f"{message} It was not merged.",
+            response.status,
+            retry_after_seconds=3.0,
+            retryable=True,
+        )
     if response.status in (400, 405, 406, 409, 422):
-        status_note = f" Its state there is: {merge_status.replace('_', ' ')}." if merge_status else ""
-        message = (
-            f"GitLab does not merge the merge request !{number}: “{error_text}”.{status_note} Nothing was changed."
-        )
+        status_note = f" Merge status: {merge_status.replace('_', ' ')}." if merge_status else ""
+        message = f"GitLab could not merge !{number}: “{error_text}”.{status_note} Nothing was changed."
         return rejected_outcome(
-            f"{message} Settle that on its page, then try again.", needs_operator=True, response=response
+            f"{message} Resolve the problem on GitLab, then retry.", needs_operator=True, response=response
         )
-    return outcomes.build_failure(access, response, f"merge the merge request !{number}")
+    return outcomes.build_failure(access, response, f"merge !{number}")
 
 
 def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> Any:
@@ -159,7 +157,7 @@ def _find_merge_request(access: ConnectionConfig, call: ActionCall) -> Any:
 
 def _describe_target(call: ActionCall) -> str:
     params = call.parameters
-    return f"the branch {params['branch']}" if params.get("branch") else f"the revert of !{params.get('reverts')}"
+    return f"branch {params['branch']}" if params.get("branch") else f"the revert of !{params.get('reverts')}"
 
 
 MERGE_HANDLER = ActionHandler(_observe, _apply, _verify)

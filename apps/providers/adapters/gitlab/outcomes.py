@@ -21,7 +21,7 @@ from rollback_portal.sdk.outcomes import (
 
 
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
-    """Return the outcome of a write that GitLab did not confirm. `operation` completes “asked to …”.
+    """Return the outcome of a write that GitLab did not confirm. `operation` is a verb phrase, such as "merge !12".
 
     Raises ProjectMovedError on a redirect to the project's numeric ID; nothing was changed in that case.
     """
@@ -29,8 +29,8 @@ def build_failure(access: ConnectionConfig, response: Response, operation: str) 
         raise error
     error_text = extract_error_text(access, response)
     if response.status in (401, 403, 404):
-        quote = f" It says: “{error_text}”." if error_text else ""
-        message = f"GitLab answered {response.status} when asked to {operation}.{quote} Nothing was changed."
+        quote = f" Error: “{error_text}”." if error_text else ""
+        message = f"Could not {operation}: GitLab returned {response.status}.{quote} Nothing was changed."
         return rejected_outcome(message + get_token_hint(response, error_text), response=response)
     return classify_error_response(response, operation, error_text)
 
@@ -47,7 +47,8 @@ def build_success(
 def build_unconfirmed(response: Response, expected: str) -> Outcome:
     """Return an unknown outcome for a 2xx response that lacks the expected resource."""
     return ambiguous_outcome(
-        f"GitLab answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+        f"GitLab returned {response.status}, but the response did not include {expected}. {UNKNOWN_EFFECT_MESSAGE}",
+        response,
     )
 
 

@@ -39,17 +39,20 @@ def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     pipeline = _find_by_marker(access, call, ref, attempt.marker) if attempt else None
     if pipeline is None:
         return Observation(
-            ObservedState.OTHER, f"{_describe_pipeline(call)} has not been started by this step.", {"run": "absent"}
+            ObservedState.OTHER, f"This step has not started the {_describe_pipeline(call)}.", {"run": "absent"}
         )
     status, url = require_text(pipeline, "status", expected="a pipeline"), str(dig(pipeline, "web_url") or "")
     readings = {"page": url, "run": dig(pipeline, "id")}
     if status not in FINISHED_STATUSES:
-        manual_note = " It waits until somebody starts a job in GitLab." if status == "manual" else ""
-        summary = f"{_describe_pipeline(call)} is under way ({status.replace('_', ' ')}).{manual_note}"
+        manual_note = " It is waiting for a manual job to be started in GitLab." if status == "manual" else ""
+        summary = f"The {_describe_pipeline(call)} has not finished ({status.replace('_', ' ')}).{manual_note}"
         return Observation(ObservedState.OTHER, summary, {"run": "started"}, readings, in_progress=True)
     state = ObservedState.DESIRED if status == "success" else ObservedState.OTHER
     return Observation(
-        state, f"{_describe_pipeline(call)} ended with: {status}.", {"run": status}, {**readings, "conclusion": status}
+        state,
+        f"The {_describe_pipeline(call)} finished: {status}.",
+        {"run": status},
+        {**readings, "conclusion": status},
     )
 
 
@@ -60,40 +63,39 @@ def _verify(
     if observation.seen is ObservedState.DESIRED:
         return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
     if observation.seen is ObservedState.OTHER and (conclusion := observation.readings.get("conclusion")):
-        message = f"{observation.summary} Its log says why: {observation.readings.get('page')}"
+        message = f"{observation.summary} See the logs: {observation.readings.get('page')}"
         return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
     return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
 
 def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Start a pipeline, passing the workflow name, the inputs and the attempt's marker as variables."""
     ref = read_prerequisite(partial(_get_ref, access, call))
     inputs = {WORKFLOW_VARIABLE: call.parameters["workflow"], **(call.parameters.get("inputs") or {})}
     variables = [{"key": str(name), "value": _format_variable(value)} for name, value in inputs.items()]
     variables.append({"key": _get_marker_variable(call), "value": attempt.marker})
     response = send_write(access, attempt, "POST", "/pipeline", {"ref": ref, "variables": variables})
     if response.status in (400, 403) and "variables" in (error_text := extract_error_text(access, response)).lower():
-        message = (
-            f"GitLab does not let the token's user set variables: “{error_text}”. Nothing was changed. "
-            "Lower the minimum"
-        )
+        message = f"The token's user is not allowed to set pipeline variables: “{error_text}”. Nothing was changed."
         return rejected_outcome(
-            f"{message} role to use pipeline variables: Settings → CI/CD → Variables.", response=response
+            f"{message} Lower the minimum role for pipeline variables in Settings → CI/CD → Variables.",
+            response=response,
         )
     if not response.ok:
-        return outcomes.build_failure(access, response, f"start {_describe_pipeline(call)} on {ref}")
+        return outcomes.build_failure(access, response, f"start the {_describe_pipeline(call)} on {ref}")
     if not isinstance(pipeline_id := dig(response.json(), "id"), int):
         return outcomes.build_unconfirmed(response, "a pipeline")
-    message = f"GitLab started {_describe_pipeline(call)} on {ref}."
+    message = f"Started the {_describe_pipeline(call)} on {ref}."
     return outcomes.build_success(response, message, evidence={"run": pipeline_id}, url=dig(response.json(), "web_url"))
 
 
 def _find_by_marker(access: ConnectionConfig, call: ActionCall, ref: str, marker: str) -> Any:
     """Return the pipeline whose marker variable equals `marker`, or None."""
     query = {"source": "api", "ref": ref, "order_by": "id", "sort": "desc"}
-    pipelines = paginate(access, "/pipelines", query, "The list of pipelines")
+    pipelines = paginate(access, "/pipelines", query, "The pipeline list")
     for _, pipeline in zip(range(MAX_PIPELINES_SEARCHED), pipelines, strict=False):
         path = f"/pipelines/{int(dig(pipeline, 'id'))}"
-        variables = get_json(access, f"{path}/variables", subject="The variables of a pipeline")
+        variables = get_json(access, f"{path}/variables", subject="The pipeline variables")
         if any(
             (dig(variable, "key"), dig(variable, "value")) == (_get_marker_variable(call), marker)
             for variable in variables
@@ -111,7 +113,7 @@ def _get_marker_variable(call: ActionCall) -> str:
 
 
 def _describe_pipeline(call: ActionCall) -> str:
-    return f"the pipeline for {call.parameters['workflow']}"
+    return f"pipeline for {call.parameters['workflow']}"
 
 
 def _format_variable(value: Any) -> str:

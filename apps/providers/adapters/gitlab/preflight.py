@@ -34,16 +34,15 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Raises ProviderError if the project cannot be read or has moved."""
     response = API.read(access, get_project_path(access))
     if not response.ok:
-        raise build_read_error(access, response, f"The project {sanitise_text(access.settings.get('project'))}")
+        raise build_read_error(access, response, f"Project {sanitise_text(access.settings.get('project'))}")
     project_data = response.json()
     name = require_text(project_data, "path_with_namespace", expected="a project")
     identifiers = {"id": str(dig(project_data, "id") or ""), "project": name}
-    findings = [Finding("ok", f"Signed in; the project {name} is there.", "project", identifiers)]
+    findings = [Finding("ok", f"Authenticated. Found project {name}.", "project", identifiers)]
     configured_project = access.settings.get("project", "")
     if not configured_project.isdigit() and configured_project.lower() != name.lower():
         message = (
-            f"GitLab calls the project {sanitise_text(name)} now. Steps work all the same; "
-            "correct it in the connection."
+            f"The project is now named {sanitise_text(name)}. Steps still work, but update the name in the connection."
         )
         findings.append(Finding("warning", message, "project"))
     findings += [
@@ -66,8 +65,8 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
     scopes = dig(body, "scopes")
     if isinstance(scopes, list) and "api" not in scopes:
         message = (
-            f"The token has the scopes {', '.join(map(sanitise_text, scopes)) or 'none'}, and needs “api”. "
-            "Make a new one."
+            "The token is missing the “api” scope (current scopes: "
+            f"{', '.join(map(sanitise_text, scopes)) or 'none'}). Create a new token with that scope."
         )
         findings.append(Finding("error", message, "scopes"))
     try:
@@ -77,26 +76,28 @@ def _check_token(access: ConnectionConfig) -> list[Finding]:
     remaining = expires_on - date.today()
     if remaining > EXPIRY_WARNING_PERIOD:
         return [*findings, Finding("ok", f"The token is valid until {expires_on:%-d %B %Y}.", "expiry")]
-    message = f"The token ends on {expires_on:%-d %B %Y}, in {max(remaining.days, 0)} days. Renew it."
+    message = f"The token expires in {max(remaining.days, 0)} days, on {expires_on:%-d %B %Y}. Renew the token."
     return [*findings, Finding("warning", message, "expiry")]
 
 
 def _check_permissions(project_data: Any) -> list[Finding]:
     if dig(project_data, "archived"):
-        return [Finding("error", "The project is archived: nothing in it can be changed.", "rights")]
+        return [Finding("error", "The project is archived and read-only.", "rights")]
     levels = [dig(project_data, "permissions", source, "access_level") for source in ("project_access", "group_access")]
     access_levels = [level for level in levels if isinstance(level, int)]
     if not access_levels:
         return []  # an instance administrator has no project role
     if max(access_levels) < DEVELOPER_LEVEL:
-        message = "The token's user may only read this project. Give it the role Maintainer, or at least Developer."
+        message = (
+            "The token's user has read-only access to this project. Assign the Maintainer role, or at least Developer."
+        )
         return [Finding("error", message, "rights")]
     if max(access_levels) < MAINTAINER_LEVEL:
         message = (
-            "The token's user is a Developer here: it can neither freeze deployments nor push to a protected branch."
+            "The token's user has the Developer role, which cannot freeze deployments or push to protected branches."
         )
         return [Finding("warning", message, "rights")]
-    return [Finding("ok", "The token's user is a Maintainer of the project.", "rights")]
+    return [Finding("ok", "The token's user has the Maintainer role.", "rights")]
 
 
 def _check_features(access: ConnectionConfig) -> list[Finding]:
@@ -105,7 +106,7 @@ def _check_features(access: ConnectionConfig) -> list[Finding]:
         try:
             get_json_or_none(access, path, {"per_page": 1}, f"The list of {feature}")
         except ProviderError as error:
-            findings.append(Finding("warning", f"{error} Steps about {feature} will not work.", "rights"))
+            findings.append(Finding("warning", f"{error} Steps that use {feature} will not work.", "rights"))
     return findings
 
 
@@ -113,8 +114,8 @@ def _check_branch(access: ConnectionConfig) -> list[Finding]:
     try:
         branch = refs.get_production_branch(access)
         if not refs.get_head_sha(access, branch):
-            return [Finding("error", f"There is no branch {branch} in the project.", "branch")]
-        findings = [Finding("ok", f"The branch {branch} is there.", "branch")]
+            return [Finding("error", f"Branch {branch} not found in the project.", "branch")]
+        findings = [Finding("ok", f"Found branch {branch}.", "branch")]
         blockers = branch_reset.list_blockers(access, branch)
         return [
             *findings,
@@ -128,13 +129,16 @@ def _check_merge_rules(project_data: Any) -> list[Finding]:
     """Warn about the rules that “merge_pull_request” has to wait for."""
     findings = []
     if dig(project_data, "merge_trains_enabled"):
-        message = "The project has merge trains: “merge_pull_request” waits until the train's checks have passed."
+        message = "The project uses merge trains. “merge_pull_request” waits for the train's checks to pass."
         findings.append(Finding("warning", message, "merging"))
     elif dig(project_data, "only_allow_merge_if_pipeline_succeeds"):
-        message = "A merge request is merged only after its pipeline has passed: “merge_pull_request” waits for that."
+        message = "Merge requests require a successful pipeline. “merge_pull_request” waits for the pipeline to pass."
         findings.append(Finding("warning", message, "merging"))
     if isinstance(required_approvals := dig(project_data, "approvals_before_merge"), int) and required_approvals:
-        message = f"A merge request needs {required_approvals} approvals in GitLab before “merge_pull_request” works."
+        message = (
+            f"Merge requests require {required_approvals} approvals on GitLab before “merge_pull_request” can "
+            "merge them."
+        )
         findings.append(Finding("warning", message, "approvals"))
     return findings
 
@@ -142,8 +146,8 @@ def _check_merge_rules(project_data: Any) -> list[Finding]:
 def _check_pipeline_variables(project_data: Any) -> list[Finding]:
     if dig(project_data, "ci_pipeline_variables_minimum_override_role") != "no_one_allowed":
         return []
-    message = "Nobody may set variables of a pipeline here, so “dispatch_workflow” will not work. Choose a role at"
-    return [Finding("warning", f"{message} Settings → CI/CD → Variables.", "variables")]
+    message = "No role is allowed to set pipeline variables, so “dispatch_workflow” will not work."
+    return [Finding("warning", f"{message} Select a role in Settings → CI/CD → Variables.", "variables")]
 
 
 def _check_freeze(access: ConnectionConfig, project_data: Any) -> list[Finding]:
@@ -152,27 +156,23 @@ def _check_freeze(access: ConnectionConfig, project_data: Any) -> list[Finding]:
     try:
         periods, portal_periods = deploy_freeze.list_periods(access), deploy_freeze.list_portal_periods(access)
         api_path = f"/repository/files/{quote(config_path, safe='')}"
-        file = get_json_or_none(
-            access, api_path, {"ref": refs.get_production_branch(access)}, f"The file {config_path}"
-        )
+        file = get_json_or_none(access, api_path, {"ref": refs.get_production_branch(access)}, f"File {config_path}")
         ci_config = base64.b64decode(str(dig(file, "content") or ""))
     except (ProviderError, binascii.Error) as error:
-        return [Finding("warning", f"Whether deployments can be frozen is not known: {error}", "freeze")]
+        return [Finding("warning", f"Could not determine whether deployments can be frozen: {error}", "freeze")]
     findings = []
     if portal_periods:
-        findings.append(Finding("warning", "Deployments are frozen by this portal just now.", "freeze"))
+        findings.append(Finding("warning", "Deployments are currently frozen by the portal.", "freeze"))
     for period in (candidate for candidate in periods if candidate not in portal_periods):
         start, end, zone = (
             sanitise_text(dig(period, name)) for name in ("freeze_start", "freeze_end", "cron_timezone")
         )
-        description = f"GitLab has a freeze period of your own, {start} to {end} ({zone})"
-        findings.append(
-            Finding("warning", f"{description}: it can hold up the deployment of a rollback too.", "freeze")
-        )
+        description = f"The project has a freeze period from {start} to {end} ({zone})"
+        findings.append(Finding("warning", f"{description}, which can also block rollback deployments.", "freeze"))
     if ci_config and FREEZE_VARIABLE.encode() not in ci_config:
         message = (
-            f"{config_path} does not mention {FREEZE_VARIABLE}, "
-            "so “freeze” holds nothing back unless an included file does."
+            f"{config_path} does not reference {FREEZE_VARIABLE}. “freeze” has no effect unless an included "
+            "file checks that variable."
         )
         findings.append(Finding("warning", message, "freeze"))
     return findings

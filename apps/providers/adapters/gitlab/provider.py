@@ -75,11 +75,17 @@ class GitLab(Provider):
     name = "GitLab"
     default_base_url = API.default_base_url
     settings = (
-        Field("project", "Project", help="Its path with all groups, or its number.", placeholder="acme/web/portal"),
-        Field("branch", "Branch", required=False, help="That production is built from; the default one when empty."),
+        Field("project", "Project", help="The full project path or the project ID.", placeholder="acme/web/portal"),
+        Field(
+            "branch", "Branch", required=False, help="The production branch. Defaults to the project's default branch."
+        ),
     )
     credentials = (
-        Field("token", "Token", help="Of the project, its group or a person: scope “api”, role Maintainer."),
+        Field(
+            "token",
+            "Token",
+            help="A project, group or personal access token with the “api” scope and the Maintainer role.",
+        ),
         WEBHOOK_SECRET,
     )
     # The secret is sent in a header and the body has no ID, so deliveries are deduplicated by their content.
@@ -107,9 +113,9 @@ class GitLab(Provider):
         errors = [error for name in REF_PARAMETERS if name in params and (error := validate_ref_name(params[name]))]
         for name in ("pull_request", "reverts"):
             if name in params and (params[name] != int(params[name]) or params[name] < 1):
-                errors.append(f"“{name}” must be the number of a merge request.")
+                errors.append(f"“{name}” must be a merge request number.")
         if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(params)) != 1:
-            errors.append("Name the merge request in exactly one way: “pull_request”, “branch” or “reverts”.")
+            errors.append("Specify exactly one of “pull_request”, “branch” or “reverts”.")
         if not isinstance(params.get("inputs", {}), dict):
             errors.append("“inputs” must be an object.")
         return errors
@@ -175,9 +181,9 @@ class GitLab(Provider):
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about effects that the action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request", "roll_back_environment"):
-            return ("Databases: code that goes back does not take its migrations back.",)
+            return ("Database migrations are not reverted when the code is rolled back.",)
         if call.action in ("dispatch_workflow", "dispatch_unmarked"):
-            return ("What the pipeline did stays when the rollback is undone.",)
+            return ("Undoing the rollback does not revert changes made by the pipeline.",)
         return ()
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
@@ -196,7 +202,7 @@ class GitLab(Provider):
 def _call_following_redirect(access: ConnectionConfig, operation: Callable[[ConnectionConfig], T]) -> T:
     """Run `operation`, and retry once with the numeric ID if the project has moved. Raises ProviderError."""
     config = normalise_config(access)
-    get_project_path(config)
+    get_project_path(config)  # raises if the project setting is invalid
     try:
         return operation(config)
     except ProjectMovedError as error:

@@ -36,11 +36,11 @@ def require_valid_name(name: str) -> str:
 def get_head_sha(access: ConnectionConfig, branch: str) -> str:
     """Return the SHA of a branch's head, or "" if the branch does not exist. Raises ProviderError."""
     path = f"/repository/branches/{quote(require_valid_name(branch), safe='')}"
-    body = get_json_or_none(access, path, subject=f"The branch {branch}")
+    body = get_json_or_none(access, path, subject=f"Branch {branch}")
     if body is None:
         return ""
     if dig(body, "name") != branch:
-        raise ProviderError(f"GitLab answered with another branch when asked for {branch}.")
+        raise ProviderError(f"GitLab returned a different branch than the one requested ({branch}).")
     return require_text(body, "commit", "id", expected="a branch")
 
 
@@ -50,21 +50,21 @@ def resolve_sha(access: ConnectionConfig, source: str) -> str:
     GitLab would also resolve a branch name, but that is rejected because a branch can move.
     """
     path = f"/repository/tags/{quote(require_valid_name(source), safe='')}"
-    if (tag := get_json_or_none(access, path, subject=f"The tag {source}")) is not None:
+    if (tag := get_json_or_none(access, path, subject=f"Tag {source}")) is not None:
         return require_text(tag, "commit", "id", expected="a tag")
     if not re.fullmatch(r"[0-9a-f]{7,64}", source):
-        raise AccessDeniedError(f"GitLab has no tag {source}, and it is no commit's SHA.")
+        raise AccessDeniedError(f"“{source}” is not a tag on GitLab or a valid commit SHA.")
     sha = require_text(get_commit(access, source), "id", expected="a commit")
     if not sha.startswith(source):
-        raise AccessDeniedError(f"GitLab has neither a tag nor a commit {source} in this project.")
+        raise AccessDeniedError(f"Tag or commit {source} not found in the GitLab project.")
     return sha
 
 
 def get_commit(access: ConnectionConfig, source: str) -> Any:
     """Return a commit's API representation. Raises AccessDeniedError if it does not exist."""
     path = f"/repository/commits/{quote(source, safe='')}"
-    if (commit := get_json_or_none(access, path, subject=f"The commit {source}")) is None:
-        raise AccessDeniedError(f"GitLab has neither a tag nor a commit {source} in this project.")
+    if (commit := get_json_or_none(access, path, subject=f"Commit {source}")) is None:
+        raise AccessDeniedError(f"Tag or commit {source} not found in the GitLab project.")
     return commit
 
 
@@ -74,11 +74,11 @@ def compare(access: ConnectionConfig, base: str, tip: str, *, straight: bool = F
     With `straight`, the two trees are compared directly instead of from their merge base.
     """
     query = {"from": base, "to": tip, "straight": "true" if straight else None}
-    comparison = get_json(access, "/repository/compare", query, "The comparison of two commits")
+    comparison = get_json(access, "/repository/compare", query, "The commit comparison")
     if not isinstance(dig(comparison, "commits"), list) or not isinstance(dig(comparison, "diffs"), list):
-        raise ProviderError("GitLab answered with something that is not a comparison.")
+        raise ProviderError("Unexpected response from GitLab: expected a comparison.")
     if dig(comparison, "compare_timeout"):
-        raise ProviderError("GitLab gave up comparing two commits: they differ in too much.")
+        raise ProviderError("GitLab timed out comparing the commits because the diff is too large.")
     return comparison
 
 

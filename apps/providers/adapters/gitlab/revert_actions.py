@@ -27,24 +27,23 @@ def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[
     diffs = dig(refs.compare(access, head_sha, commit, straight=True), "diffs")
     if len(diffs) > MAX_FILES:
         message = (
-            f"{len(diffs)} files differ between {head_sha[:7]} and {commit[:7]}, "
-            f"and at most {MAX_FILES} are put back here."
+            f"{len(diffs)} files differ between {head_sha[:7]} and {commit[:7]}, but the portal can restore "
+            f"at most {MAX_FILES}."
         )
-        raise AccessDeniedError(f"{message} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
+        raise AccessDeniedError(f"{message} Run “git restore --source {commit[:7]} :/” on a new branch instead.")
     return [action for diff in diffs for action in _build_file_actions(access, diff, commit)]
 
 
 def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> list[dict[str, Any]]:
-    old_path, new_path = (
-        require_text(diff, "old_path", expected="a changed file"),
-        require_text(diff, "new_path", expected="a changed file"),
-    )
+    """Return the commit actions (delete, create or update, chmod) that restore one file to its state at `commit`."""
+    old_path = require_text(diff, "old_path", expected="a changed file")
+    new_path = require_text(diff, "new_path", expected="a changed file")
     if any(dig(diff, mode_key) not in SUPPORTED_MODES for mode_key in ("a_mode", "b_mode")):
         message = (
-            f"{sanitise_text(new_path)} is a link or a submodule, which GitLab's API cannot put back. "
+            f"{sanitise_text(new_path)} is a symlink or submodule, which the GitLab API cannot restore. "
             "Nothing was changed."
         )
-        raise AccessDeniedError(f"{message} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
+        raise AccessDeniedError(f"{message} Run “git restore --source {commit[:7]} :/” on a new branch instead.")
     if dig(diff, "deleted_file"):
         return [{"action": "delete", "file_path": old_path}]
     delete_actions = (
@@ -54,7 +53,8 @@ def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> lis
     write_action = {"action": "create" if is_new else "update", "file_path": new_path, "encoding": "base64"}
     write_action["content"] = get_file_content(access, new_path, commit)
     is_executable = dig(diff, "b_mode") == EXECUTABLE_MODE
-    if is_executable == (dig(diff, "a_mode") == EXECUTABLE_MODE and not is_new):
+    is_executable_after_write = dig(diff, "a_mode") == EXECUTABLE_MODE and not is_new
+    if is_executable == is_executable_after_write:
         return [*delete_actions, write_action]
     return [
         *delete_actions,
@@ -66,8 +66,8 @@ def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> lis
 def get_file_content(access: ConnectionConfig, path: str, commit: str) -> str:
     """Return a file's content at a commit, base64-encoded. Raises ProviderError."""
     body = get_json(
-        access, f"/repository/files/{quote(path, safe='')}", {"ref": commit}, f"The file {path} at {commit[:7]}"
+        access, f"/repository/files/{quote(path, safe='')}", {"ref": commit}, f"File {path} at {commit[:7]}"
     )
     if dig(body, "encoding") != "base64" or not isinstance(content := dig(body, "content"), str):
-        raise AccessDeniedError(f"GitLab answered with something that is not the file {sanitise_text(path)}.")
+        raise AccessDeniedError(f"GitLab returned invalid content for {sanitise_text(path)}.")
     return content

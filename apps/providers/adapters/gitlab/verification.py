@@ -27,38 +27,36 @@ def check_pipeline(access: ConnectionConfig, params: Mapping[str, Any]) -> Check
     query = {"sha": sha, "ref": branch, "order_by": "id", "sort": "desc"}
     pipelines = [
         candidate
-        for candidate in paginate(access, "/pipelines", query, "The list of pipelines")
+        for candidate in paginate(access, "/pipelines", query, "The pipeline list")
         if dig(candidate, "sha") == sha
     ]
     pipeline = next((candidate for candidate in pipelines if dig(candidate, "source") not in AUTOMATED_SOURCES), None)
     if pipeline is None:
-        return _build_result(False, f"No pipeline has run for {sha[:7]} of {branch} yet.")
+        return _build_result(False, f"No pipeline has run for {sha[:7]} on {branch} yet.")
     status, url = require_text(pipeline, "status", expected="a pipeline"), sanitise_text(dig(pipeline, "web_url"))
     if status not in FINISHED_STATUSES:
-        manual_note = ": it waits until somebody starts a job in GitLab" if status == "manual" else ""
+        manual_note = ", waiting for a job to be started in GitLab" if status == "manual" else ""
         return _build_result(
-            False, f"The pipeline for {sha[:7]} is under way: {status.replace('_', ' ')}{manual_note} ({url})."
+            False, f"The pipeline for {sha[:7]} has not finished: {status.replace('_', ' ')}{manual_note} ({url})."
         )
-    return _build_result(status == "success", f"The pipeline for {sha[:7]} of {branch} ended with: {status} ({url}).")
+    return _build_result(status == "success", f"The pipeline for {sha[:7]} on {branch} finished: {status} ({url}).")
 
 
 def check_commit_status(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
     """Check the latest status of each job and external system. Jobs that are allowed to fail count as passed."""
     branch, sha = _resolve_branch_and_sha(access, params)
-    statuses = list(
-        paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The statuses of a commit")
-    )
+    statuses = list(paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The commit statuses"))
     if any(not isinstance(dig(status, "status"), str) for status in statuses):
-        raise ProviderError("GitLab answered with something that is not a list of statuses.")
+        raise ProviderError("Unexpected response from GitLab: expected a list of statuses.")
     if not statuses:
-        return _build_result(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
+        return _build_result(False, f"No checks reported for {sha[:7]} on {branch} yet.")
     readings = [
         (_get_reading_state(status), f"{sanitise_text(dig(status, 'name'))}: {dig(status, 'status')}")
         for status in statuses
     ]
     failures = [detail for mark, detail in readings if mark != "done"]
     detail = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(not failures, f"Checks of {sha[:7]} of {branch}: {detail}.", tuple(readings))
+    return CheckResult(not failures, f"Checks for {sha[:7]} on {branch}: {detail}.", tuple(readings))
 
 
 def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
@@ -67,7 +65,7 @@ def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> Che
     deployment = deployments.get_latest_deployment(access, environment, params.get("commit") or "")
     status = require_text(deployment, "status", expected="a deployment")
     return _build_result(
-        status == "success", f"The deployment of {dig(deployment, 'sha')[:7]} to {environment} is: {status}."
+        status == "success", f"Deployment of {dig(deployment, 'sha')[:7]} to {environment} has status “{status}”."
     )
 
 
@@ -77,7 +75,7 @@ def _resolve_branch_and_sha(access: ConnectionConfig, params: Mapping[str, Any])
         return branch, refs.resolve_sha(access, params["commit"])
     if sha := refs.get_head_sha(access, branch):
         return branch, sha
-    raise AccessDeniedError(f"GitLab has no branch {sanitise_text(branch)}.")
+    raise AccessDeniedError(f"Branch {sanitise_text(branch)} not found on GitLab.")
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:

@@ -22,21 +22,21 @@ def get_secret_headers(access: ConnectionConfig) -> Mapping[str, str]:
         except ValueError:
             headers = None
     if not isinstance(headers, Mapping) or not all(isinstance(value, str) for value in headers.values()):
-        raise ProviderError("The connection's headers must be an object of names and texts.")
+        raise ProviderError("The connection's headers must be an object with string values.")
     return dict(headers)
 
 
-API = ApiClient("The address", "", get_secret_headers, self_hosted=True)
+API = ApiClient("The endpoint", "", get_secret_headers, self_hosted=True)
 
 
 def validate_path(path: Any) -> str:
     """Return an error message if the path could escape the connection's base URL, or ""."""
     if not isinstance(path, str):
-        return "The path must be a text."
+        return "The path must be a string."
     has_invalid_chars = not path.isascii() or not path.isprintable() or any(char in path for char in "\\# ")
     raw_path = path.partition("?")[0].lower()
     decoded_path = raw_path.replace("%25", "%").replace("%2e", ".").replace("%2f", "/").replace("%5c", "/")
     has_traversal = ".." in decoded_path.split("/")
     if has_invalid_chars or has_traversal or not path.startswith("/") or path.startswith("//"):
-        return "The path must begin with one “/” and hold no “..”, “\\”, “#” or space."
+        return "The path must start with a single “/” and must not contain “..”, “\\”, “#” or spaces."
     return ""
