@@ -73,7 +73,9 @@ def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ())
     return replace(
         get_installed_catalogue(),
         people_roles=frozenset(holders),
-        context=OrganisationContext(holders, definitions, tuple(stale), role_permissions),
+        context=OrganisationContext(
+            holders=holders, playbooks=definitions, stale=tuple(stale), rights=role_permissions
+        ),
     )
 
 
@@ -253,5 +255,5 @@ MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE = "text/markdown; charset=utf-8", "appl
 def render_markdown(revision: Revision) -> str:
     """Render a revision as a Markdown runbook for manual use. Importing it again yields the same content."""
     published_at = revision.published_at
-    status_text = f"published {published_at.day} {published_at:%B %Y}" if published_at else "a draft"
+    status_text = f"published {published_at.day} {published_at:%B %Y}" if published_at else "draft"
     return to_markdown(get_definition(revision), origin=f"revision {revision.number}, {status_text}")

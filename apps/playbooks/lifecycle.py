@@ -70,7 +70,7 @@ def revise(revision: Revision, *, by: Person, content: str, edits: int) -> Revis
         revision.edits += 1
         revision.save(update_fields=["content", "content_hash", "edits", "changed_at"])
         record_event(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
-        review.withdraw(open_requests, by=by, reason="the draft changed")
+        review.withdraw(open_requests, by=by, reason="the draft was edited")
     return revision
 
 
@@ -113,7 +113,7 @@ def publish(
 
 
 def on_publication_granted(approval_request: Question, by: Person | System) -> None:
-    """Publish the approved revision on behalf of the requester, in the transaction of the deciding vote."""
+    """Publish the approved revision on behalf of the requester, in the transaction of the final approval."""
     unlocked_revision = Revision.objects.select_related("playbook").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
     )
@@ -163,7 +163,7 @@ def parse_content(content: str) -> tuple[str, Definition]:
     except InvalidPlaybookError as error:
         raise build_parse_error(error) from error
     if definition.slug in RESERVED_SLUGS:
-        raise InvalidInputError(f"“{definition.slug}” is the address of a page. Take another slug.", field="slug")
+        raise InvalidInputError(f"The slug “{definition.slug}” is reserved. Choose a different slug.", field="slug")
     return content, definition
 
 
@@ -173,15 +173,17 @@ def build_parse_error(error: InvalidPlaybookError) -> InvalidInputError:
     problems = [vars(problem) for problem in error.problems]
     more_suffix = f" ({len(problems) - 1} more)" if len(problems) > 1 else ""
     message = (
-        "This is not a playbook yet. "
-        f"{str(first_problem)[:1].upper()}{str(first_problem)[1:]}{more_suffix} Nothing was saved."
+        f"Invalid playbook. {str(first_problem)[:1].upper()}{str(first_problem)[1:]}{more_suffix} Nothing was saved."
     )
     return InvalidInputError(message, code="invalid_playbook", field=first_problem.path, problems=problems)
 
 
 def build_slug_mismatch_error(playbook: Playbook) -> InvalidInputError:
     """Return the error for content whose slug differs from its playbook's."""
-    return InvalidInputError(f"The slug stays “{playbook.slug}”; another slug is another playbook.", field="slug")
+    return InvalidInputError(
+        f"The slug cannot be changed from “{playbook.slug}”. To use a different slug, create a new playbook.",
+        field="slug",
+    )
 
 
 def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, by: Person | System) -> Revision:
@@ -203,7 +205,7 @@ def publish_built_in(
         if not _try_insert(playbook):
             return None
         revision = _create_revision(playbook, by=by, content=content, definition=definition)
-        revision.comment = "Shipped with Rollback Portal."
+        revision.comment = "Built-in playbook."
         transition(revision, RevisionState.PUBLISHED, by=by)
         _set_published_revision(playbook, revision, definition)
         record_event(events.SHIPPED, playbook, by=by, playbook=playbook.name, revision=revision.number)
@@ -219,6 +221,7 @@ def _get_or_create_playbook(organisation: Organisation, definition: Definition) 
 
 
 def _try_insert(playbook: Playbook) -> bool:
+    """Insert the playbook. Return False if its slug is already taken, for example by a concurrent request."""
     try:
         with transaction.atomic():
             playbook.save(force_insert=True)
@@ -258,16 +261,18 @@ def _set_published_revision(playbook: Playbook, revision: Revision, definition: 
 def _clean_comment(comment: str) -> str:
     comment = comment.strip()
     if not comment:
-        raise InvalidInputError("Say in a comment what changed and why; people read it at night.", field="comment")
+        raise InvalidInputError("Enter a change description.", field="comment")
     if len(comment) > MAX_COMMENT_LENGTH or not comment.replace("\n", " ").replace("\r", " ").isprintable():
-        raise InvalidInputError(f"A comment is plain text of at most {MAX_COMMENT_LENGTH} characters.", field="comment")
+        raise InvalidInputError(
+            f"The change description must be plain text of at most {MAX_COMMENT_LENGTH} characters.", field="comment"
+        )
     return comment
 
 
 def _require_draft(revision: Revision) -> None:
     if revision.state != RevisionState.DRAFT:
         raise ApplicationError(
-            f"Revision {revision.number} is published and never changes. Edit a new draft instead.",
+            f"Revision {revision.number} is published and cannot be edited. Create a new draft instead.",
             code="already_published",
             state=revision.state,
         )
@@ -276,8 +281,8 @@ def _require_draft(revision: Revision) -> None:
 def _require_not_superseded(revision: Revision, playbook: Playbook) -> None:
     if playbook.published and playbook.published.number > revision.number:
         raise ApplicationError(
-            f"Revision {playbook.published.number} was published after this draft was made. "
-            "Nothing was published; draft again from it.",
+            f"Revision {playbook.published.number} was published after this draft was created. Nothing was "
+            "published. Create a new draft from that revision.",
             code="overtaken",
             published=playbook.published.number,
         )
@@ -298,8 +303,8 @@ def _require_no_lint_errors(revision: Revision) -> LintReport:
 def _build_edit_conflict_error(revision: Revision, submitted: Definition) -> ApplicationError:
     changes = diff_playbooks(library.get_definition(revision), submitted).sentences
     return ApplicationError(
-        f"Somebody saved revision {revision.number} while you were writing. Your text was not saved. "
-        "See the difference, then save again.",
+        f"Someone else saved revision {revision.number} while you were editing. Your changes were not saved. "
+        "Review the differences, then save again.",
         code="changed_meanwhile",
         edits=revision.edits,
         difference=list(changes),

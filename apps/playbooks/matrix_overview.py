@@ -48,11 +48,11 @@ def build_lines(
     approvers = _describe_approvers(organisation, rows)
     return [
         MatrixLine(
-            row,
-            describe_conditions(row.rule),
-            RECOMMENDATION_LABELS[row.rule.choose],
-            approvers[row],
-            tuple(conflicts.get(row, ())),
+            row=row,
+            condition=describe_conditions(row.rule),
+            recommendation=RECOMMENDATION_LABELS[row.rule.choose],
+            approvers=approvers[row],
+            conflicts=tuple(conflicts.get(row, ())),
         )
         for row in rows
     ]
@@ -62,9 +62,9 @@ def build_lines(
 def get_conflicts_by_row(rows: tuple[MatrixRow, ...]) -> Mapping[MatrixRow, Sequence[MatrixRow]]:
     """Map each row to the milder or stricter rows that can match the same incident."""
     conflicts: dict[MatrixRow, list[MatrixRow]] = defaultdict(list)
-    for clash in find_conflicts(rows):
-        conflicts[clash.stricter].append(clash.milder)
-        conflicts[clash.milder].append(clash.stricter)
+    for conflict in find_conflicts(rows):
+        conflicts[conflict.stricter].append(conflict.milder)
+        conflicts[conflict.milder].append(conflict.stricter)
     return conflicts
 
 

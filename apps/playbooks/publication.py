@@ -74,7 +74,9 @@ def collect_justifications(
 
 def _build_justification(finding: Finding, reason: str, by: Person | System) -> StoredJustification:
     if len(reason) > MAX_REASON_LENGTH or not reason.replace("\n", " ").replace("\r", " ").isprintable():
-        raise InvalidInputError(f"A reason is plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons")
+        raise InvalidInputError(
+            f"A justification must be plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons"
+        )
     details = {"reason": reason, "by": by.name, "at": database_now().isoformat()}
     return {"key": finding.key, "code": finding.code, "message": finding.message, **details}
 
@@ -83,8 +85,8 @@ def _build_missing_error(findings: list[Finding]) -> JustificationsMissingError:
     first_finding, more_suffix = findings[0], f" ({len(findings) - 1} more)" if len(findings) > 1 else ""
     return JustificationsMissingError(
         (
-            f"Say why this may stand: {first_finding.message}{more_suffix} Nothing was published. "
-            "Give a reason for each, or one for all."
+            f"Justification required: {first_finding.message}{more_suffix} Nothing was published. Enter a "
+            "justification for each warning, or one for all."
         ),
         code="reasons_missing",
         field="reasons",

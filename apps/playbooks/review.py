@@ -1,7 +1,7 @@
 """Review before publishing: an approval request to the playbook's reviewers, or to those that a rule requires.
 
 A draft that weakens the approval requirements also needs one person who could approve a rollback. The draft is in
-review while the request is open. A rejection is a request for changes, which the vote's note describes.
+review while the request is open. A rejection is a request for changes, described in its note.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from apps.timeline.audit_log import System
 from apps.timeline.exceptions import ApplicationError
 
 APPROVAL_KIND = "playbook.publish"
-SECOND_PERSON_ADVICE = "give a second person a role that the rule names."
+SECOND_PERSON_ADVICE = "assign a required role to a second user."
 DEFAULT_RULE_NAME = "The reviewers of the playbook"
 DUE_MINUTES = 24 * 60
 EXPIRES_MINUTES = 7 * 24 * 60
@@ -47,7 +47,7 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
     if policy_decision.needs_no_approval:
         return None
     if get_open_requests(revision).exists():
-        raise ApplicationError("Somebody has asked for this already; it waits for an answer.", code="already_asked")
+        raise ApplicationError("An approval request for this revision is already pending.", code="already_asked")
     require_other_approver(playbook.organisation_id, policy_decision.demand, by=by, advice=SECOND_PERSON_ADVICE)
     approval_request = lifecycle.request_approval(
         organisation=playbook.organisation,
@@ -73,6 +73,7 @@ def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
     requirement: dict[str, Any] = {"all_of": list_reviewer_roles(revision, playbook)}
+    # Weakening needs an extra approver, but only if there is one other than the publisher.
     if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
         requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
     default_rule = SubjectPolicy(
@@ -98,9 +99,12 @@ def list_facts(approval_request: Question) -> list[lifecycle.Fact]:
     """Return the facts shown to approvers."""
     revision = Revision.objects.select_related("playbook").get(pk=approval_request.subject_id)
     weakening = describe_weakening(revision, revision.playbook)
-    base_facts = [lifecycle.Fact("Why", approval_request.rule_reason)] if approval_request.rule_reason else []
+    base_facts = [lifecycle.Fact("Reason", approval_request.rule_reason)] if approval_request.rule_reason else []
     return (
-        [*base_facts, lifecycle.Fact("Who must approve it", f"It loosens a control: {weakening}.")]
+        [
+            *base_facts,
+            lifecycle.Fact("Approval requirements", f"This revision weakens the approval requirements: {weakening}."),
+        ]
         if weakening
         else base_facts
     )
@@ -125,7 +129,7 @@ def require_unchanged(revision: Revision, approval_request: Question) -> None:
     """Raise if the draft no longer matches the content hash of the approval request."""
     if lifecycle.hash_content(get_approval_content(revision)) != approval_request.content_hash:
         raise lifecycle.StaleRequestError(
-            "The draft changed since it was asked about. Nothing was published; ask again."
+            "The draft changed after approval was requested. Nothing was published. Request approval again."
         )
 
 

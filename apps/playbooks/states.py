@@ -27,7 +27,7 @@ TRANSITIONS: dict[RevisionState, set[RevisionState]] = {
 def transition(revision: Revision, new_state: RevisionState, *, by: Person | System) -> None:
     """Publish a draft revision and save it. Raises `ApplicationError` for any other transition."""
     if new_state not in TRANSITIONS[RevisionState(revision.state)]:
-        raise ApplicationError(f"Revision {revision.number} is already {revision.state} and cannot change any more.")
+        raise ApplicationError(f"Revision {revision.number} is already {revision.state} and cannot be changed.")
     revision.state = new_state
     revision.published_by_id = by.pk
     revision.published_at = timezone.now()

@@ -45,7 +45,7 @@ def confirm(playbook: Playbook, *, by: Person) -> Playbook:
     Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)
     playbook = Playbook.objects.select_related("published").get(pk=playbook.pk)
     if playbook.published is None:
-        raise ApplicationError("Nothing is published yet, so there is nothing to confirm.")
+        raise ApplicationError("This playbook has no published revision to review.")
     playbook.review_due_at = get_next_review_at(library.get_definition(playbook.published), database_now())
     playbook.save(update_fields=["review_due_at"])
     record_event(events.CONFIRMED, playbook, by=by, playbook=playbook.name, revision=playbook.published.number)
@@ -62,19 +62,13 @@ def list_stale_reasons(playbook: Playbook, definition: Definition, now: datetime
     """Return a message for each overdue interval, keyed by the playbook field that sets the interval."""
     reasons = {}
     if playbook.review_due_at and playbook.review_due_at <= now:
-        reasons["review_every_days"] = (
-            f"It should have been read again {_format_days_ago(now - playbook.review_due_at)}."
-        )
+        reasons["review_every_days"] = f"Review was due {_format_days_ago(now - playbook.review_due_at)}."
     published_at = playbook.published.published_at if playbook.published else None
     drill_due = get_next_drill_date(playbook.last_drilled_at or published_at, definition)
     if drill_due and drill_due < now.date():
         last_drilled_at = playbook.last_drilled_at
-        drill_status = (
-            f"was last practised {_format_days_ago(now - last_drilled_at)}"
-            if last_drilled_at
-            else "was never practised"
-        )
-        reasons["drill_every_days"] = f"It {drill_status}; it should be every {definition.drill_every_days} days."
+        drill_status = f"Last drilled {_format_days_ago(now - last_drilled_at)}" if last_drilled_at else "Never drilled"
+        reasons["drill_every_days"] = f"{drill_status}. A drill is due every {definition.drill_every_days} days."
     return reasons
 
 
@@ -103,12 +97,12 @@ def retire(playbook: Playbook, *, by: Person | System, reason: str) -> Playbook:
     reason = reason.strip()
     if not reason or len(reason) > MAX_REASON_LENGTH or not reason.isprintable():
         raise InvalidInputError(
-            f"Say in one line of at most {MAX_REASON_LENGTH} characters why it is no longer offered.", field="reason"
+            f"Enter a reason on a single line of at most {MAX_REASON_LENGTH} characters.", field="reason"
         )
     playbook = _lock_playbook(playbook)
     if playbook.retired_at:
         raise ApplicationError(
-            f"{playbook.name} is retired already: {playbook.retired_because}", code="already_retired"
+            f"{playbook.name} is already retired: {playbook.retired_because}", code="already_retired"
         )
     playbook.retired_at, playbook.retired_by_id, playbook.retired_because = database_now(), by.pk, reason
     playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
@@ -122,7 +116,7 @@ def reinstate(playbook: Playbook, *, by: Person) -> Playbook:
     permissions.may_publish(by, playbook).raise_if_denied()
     playbook = _lock_playbook(playbook)
     if not playbook.retired_at:
-        raise ApplicationError(f"{playbook.name} is offered already.", code="not_retired")
+        raise ApplicationError(f"{playbook.name} is not retired.", code="not_retired")
     playbook.retired_at, playbook.retired_by, playbook.retired_because = None, None, ""
     playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
     record_event(events.REINSTATED, playbook, by=by, playbook=playbook.name)

@@ -143,7 +143,7 @@ class _Classifier:
                 heading, *body = self._classify_single_step(
                     subsection, (*heading_path, subsection.heading_line), category
                 )
-                yield from (replace(heading, name=f"{section.title}: choose one option"), *body)
+                yield from (replace(heading, name=f"{section.title}: one of these ways"), *body)
             else:
                 yield from self.classify_section(
                     subsection, heading_path, in_procedure=starts_procedure or in_procedure

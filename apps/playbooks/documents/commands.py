@@ -193,7 +193,7 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
             _make_suggestion_builder(
                 "Delete cache keys by prefix",
                 {"use": "cache.delete_prefix", "with": {"prefix": "{inputs.cache_prefix}"}},
-                cache_prefix={"title": "Cache key prefix"} | REQUIRED_INPUT,
+                cache_prefix={"title": "What the keys to clear begin with"} | REQUIRED_INPUT,
             ),
         ),
         (
@@ -236,7 +236,7 @@ SUGGESTION_RULES: tuple[tuple[re.Pattern[str], Callable[[re.Match[str]], Suggest
             _make_suggestion_builder(
                 "Restore an environment variable",
                 {"use": "hosting.put_variable_back", "with": {"variable": "{inputs.variable}"}},
-                variable={"title": "Environment variable to restore"} | REQUIRED_INPUT,
+                variable={"title": "Variable to put back"} | REQUIRED_INPUT,
             ),
         ),
         (

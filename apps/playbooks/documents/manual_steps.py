@@ -9,11 +9,15 @@ from typing import Any
 
 # `{parameter}` is replaced with the step's parameter. Text in backticks is typed verbatim.
 MANUAL_INSTRUCTIONS: Mapping[str, str] = {
-    "hosting.rollback": "Run `vercel rollback {deployment}`, or in Vercel: Project → Deployments → {deployment} → “…” → Instant "
-    "Rollback → Confirm. In Kubernetes: kubectl rollout undo deployment/NAME --to-revision={deployment}. "
-    "With Argo Rollouts: kubectl argo rollouts abort NAME, then undo NAME --to-revision={deployment}.",
-    "hosting.promote": "Run `vercel promote {deployment}`, or in Vercel: Deployments → {deployment} → “…” → Promote. In "
-    "Kubernetes: kubectl rollout undo deployment/NAME --to-revision={deployment}.",
+    "hosting.rollback": (
+        "Run `vercel rollback {deployment}`, or in Vercel: Project → Deployments → {deployment} → “…” → Instant "
+        "Rollback → Confirm. In Kubernetes: kubectl rollout undo deployment/NAME --to-revision={deployment}. With "
+        "Argo Rollouts: kubectl argo rollouts abort NAME, then undo NAME --to-revision={deployment}."
+    ),
+    "hosting.promote": (
+        "Run `vercel promote {deployment}`, or in Vercel: Deployments → {deployment} → “…” → Promote. In Kubernetes: "
+        "kubectl rollout undo deployment/NAME --to-revision={deployment}."
+    ),
     "hosting.restart": "Run `kubectl rollout restart deployment/NAME`.",
     "hosting.scale": "Run `kubectl scale deployment/NAME --replicas={replicas}`.",
     "hosting.put_configuration_back": "Run `kubectl apply` with the previous manifest for {configuration}.",
@@ -21,15 +25,22 @@ MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "hosting.resume_rollout": "Run `kubectl rollout resume deployment/NAME`.",
     "hosting.switch_alias": "Run `vercel alias set {deployment} {alias}`.",
     "hosting.redeploy": "Run `vercel redeploy {deployment}`, or in Vercel: {deployment} → “…” → Redeploy.",
-    "hosting.build": "Run `vercel deploy --prod --skip-domain` on branch {branch}. The deployment does not receive traffic "
-    "yet.",
+    "hosting.build": (
+        "Run `vercel deploy --prod --skip-domain` on branch {branch}. The deployment does not receive traffic yet."
+    ),
     "hosting.promote_build": "Run `vercel promote` with the deployment you just built.",
-    "hosting.hold_releases": "In Vercel: Settings → Environments → Production. Disable “Auto-assign Custom Production Domains”.",
-    "hosting.cut_off_pages": "In Vercel: Settings → Advanced → Skew Protection. Disable Skew Protection for older deployments.",
+    "hosting.hold_releases": (
+        "In Vercel: Settings → Environments → Production. Disable “Auto-assign Custom Production Domains”."
+    ),
+    "hosting.cut_off_pages": (
+        "In Vercel: Settings → Advanced → Skew Protection. Disable Skew Protection for older deployments."
+    ),
     "hosting.stop_rolling_release": "In Vercel: Project → Rolling Release → Abort.",
     "hosting.continue_rolling_release": "In Vercel: Project → Rolling Release → Approve the next stage.",
     "hosting.finish_rolling_release": "In Vercel: Project → Rolling Release → Complete.",
-    "hosting.put_variable_back": "In Vercel: Settings → Environment Variables → {variable} → Edit. Enter the previous value and save.",
+    "hosting.put_variable_back": (
+        "In Vercel: Settings → Environment Variables → {variable} → Edit. Enter the previous value and save."
+    ),
     "hosting.maintenance_on": "In Vercel: Project → Redirects. Add a 307 redirect from `/*` to {page}.",
     "hosting.maintenance_off": "In Vercel: remove the redirect to the maintenance page.",
     "hosting.pause": "In Vercel: Settings → General → Pause Project.",
@@ -47,7 +58,9 @@ MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "code.open_pull_request": "In GitHub: Pull requests → New, from {branch}: {title}",
     "code.merge_pull_request": "In GitHub: open the pull request, wait for checks to pass, then click Merge.",
     "code.keep_branch": "Run `git push origin origin/main:refs/heads/kept-before-rollback`.",
-    "code.reset_branch": "Run `git push --force-with-lease origin {commit}:main`. This removes all later commits from the branch.",
+    "code.reset_branch": (
+        "Run `git push --force-with-lease origin {commit}:main`. This removes all later commits from the branch."
+    ),
     "code.dispatch_workflow": "In GitHub: Actions → {workflow} → Run workflow. Wait for the run to succeed.",
     "code.dispatch_unmarked": "In GitHub: Actions → {workflow} → Run workflow. Wait for the run to succeed.",
     "code.deployment_status": "No action required. The GitHub deployment status is set to {state} later.",
@@ -58,18 +71,30 @@ MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "database.run_script": 'Run `psql "$DATABASE_URL" -1 -v ON_ERROR_STOP=1` and paste: {script}',
     "database.run_seen_script": 'Run `psql "$DATABASE_URL" -1 -v ON_ERROR_STOP=1` and paste: {script}',
     "database.copy_tables": 'Back up {tables}: run `pg_dump "$DATABASE_URL" -t TABLE -f copy.sql` for each table.',
-    "database.restore": "In Neon: Backup & Restore → select the branch → restore to {time}. Preserve the current state as a "
-    "named branch.",
+    "database.restore": (
+        "In Neon: Backup & Restore → select the branch → restore to {time}. Preserve the current state as a named "
+        "branch."
+    ),
     "database.restore_preserved": "In Neon: Backup & Restore → select the branch → restore from branch {preserved}.",
-    "database.safety_copy": "In Neon: Branches → New branch from the current state. Name the branch after this rollback.",
-    "database.preview_restore": "In Neon: Branches → New branch {name} from an earlier point in time. Inspect the data on that branch.",
+    "database.safety_copy": (
+        "In Neon: Branches → New branch from the current state. Name the branch after this rollback."
+    ),
+    "database.preview_restore": (
+        "In Neon: Branches → New branch {name} from an earlier point in time. Inspect the data on that branch."
+    ),
     "database.delete_preview": "In Neon: Branches → {name} → Delete.",
     "database.create_restore_point": "Create a dump first: `supabase db dump --linked -f {name}.sql`.",
-    "database.restore_to_time": "In Supabase: Database → Backups → Point in time → {time}. Do not interrupt the restore.",
-    "database.restore_backup": "In Supabase: Database → Backups → Scheduled → {backup} → Restore. Do not interrupt the restore.",
+    "database.restore_to_time": (
+        "In Supabase: Database → Backups → Point in time → {time}. Do not interrupt the restore."
+    ),
+    "database.restore_backup": (
+        "In Supabase: Database → Backups → Scheduled → {backup} → Restore. Do not interrupt the restore."
+    ),
     "database.restore_to_point": "In Supabase: Database → Backups → {name} → Restore. Do not interrupt the restore.",
-    "data.counts": "Run `select count(*) from TABLE` for each of {tables}, before the first step and again now. Compare the "
-    "row counts.",
+    "data.counts": (
+        "Run `select count(*) from TABLE` for each of {tables}, before the first step and again now. Compare the row "
+        "counts."
+    ),
     "backend.redeploy": "Run `git checkout {commit}`, then `npx convex deploy`.",
     "backend.export_snapshot": "Run `npx convex export --prod --path before-the-rollback.zip`.",
     "backend.import_snapshot": "Run `npx convex import --prod --replace-all FILE`, where FILE is snapshot {snapshot}.",

@@ -166,7 +166,7 @@ def parse_contact(cells: Sequence[str], headers: Sequence[str], label: str) -> F
         return None
     other_cells = [URL_RE.sub("", EMAIL_RE.sub("", PHONE_RE.sub("", cell))).strip(" :–—-,;()[]") for cell in cells]
     other_cells = [cell for cell in other_cells if cell and not CONTACT_LABEL_RE.fullmatch(cell)]
-    name = other_cells[0] if other_cells else label or "Unnamed contact"
+    name = other_cells[0] if other_cells else label or "Somebody"
     roles = find_roles(full_text) or find_roles(label)
     fields = {
         "name": name[:120],

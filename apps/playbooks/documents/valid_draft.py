@@ -18,7 +18,10 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
 Fields = dict[str, Any]
 FIELD_PATH_RE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
-FALLBACK_STEP = {"name": "Follow the document", "human": "Do what the document tells, and say here when it is done."}
+FALLBACK_STEP = {
+    "name": "Follow the document",
+    "human": "Do what the document tells, and say here when it is done.",
+}
 REQUIRED_FIELDS = ("version", "slug", "name", "steps")
 FALLBACK_IDENTITY = {"slug": "imported-procedure", "name": "Imported procedure"}
 MAX_ATTEMPTS = 60
@@ -37,11 +40,9 @@ def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]
             continue
         if len(to_yaml(definition).encode()) <= MAX_PLAYBOOK_BYTES:
             return definition, tuple(omissions)
-        _drop_invalid_fields(fields, (Problem("is too long"),), omissions)
-    return parse_json({name: fields[name] for name in REQUIRED_FIELDS[:3]} | {"steps": [FALLBACK_STEP]}), (
-        *omissions,
-        "all of its steps",
-    )
+        _drop_invalid_fields(fields, (Problem("exceeds the size limit"),), omissions)
+    identity = {name: fields[name] for name in ("version", "slug", "name")}
+    return parse_json(identity | {"steps": [FALLBACK_STEP]}), (*omissions, "all steps")
 
 
 def _strip_invisible(value: Any) -> Any:

@@ -28,10 +28,10 @@ slug: my-rollback
 name: My rollback
 approvals: {any_of: [incident-commander, technical-lead], due_minutes: 5}
 steps:
-  - name: Put the known-good deployment back
+  - name: Roll back to the known-good deployment
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: The public address answers
+  - name: Check the public URL
     check: {path: /, status: 200, within_seconds: 180}
 """
 
@@ -63,7 +63,12 @@ def build_preview(content: str, published: Revision | None, catalogue: Catalogue
     if published is not None:
         published_definition = library.get_definition(published)
         diff = diff_playbooks(published_definition, definition, old_text=published.content, new_text=content)
-    return Preview((), definition, build_report(definition, catalogue), diff, published.number if published else None)
+    return Preview(
+        definition=definition,
+        report=build_report(definition, catalogue),
+        difference=diff,
+        compared_with=published.number if published else None,
+    )
 
 
 def get_editor_content(playbook: Playbook) -> tuple[str, Revision | None]:
@@ -92,6 +97,7 @@ def save(playbook: Playbook, *, by: Person, content: str, number: int | None, ed
         return _create_first_draft(playbook, by=by, content=content, number=number)
     if draft is None or draft.number != number:
         raise _build_draft_conflict(playbook, draft, content)
+    # -1 never matches an edit count, so saving over a draft that the form did not know about is a conflict.
     return lifecycle.revise(draft, by=by, content=content, edits=edits if edits is not None else -1)
 
 
@@ -132,7 +138,7 @@ def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
     _, definition = lifecycle.parse_content(content)
     if library.exists(organisation.pk, definition.slug):
         raise ApplicationError(
-            f"There is already a playbook called “{definition.slug}”. Edit it, or take another slug."
+            f"A playbook with the slug “{definition.slug}” already exists. Edit that playbook or use a different slug."
         )
     return lifecycle.create_draft(organisation, by=by, content=content)
 
@@ -153,8 +159,8 @@ def _build_section_conflict(section: EditorSection, their_content: str, our_cont
     except InvalidPlaybookError:
         changes = ()
     return ApplicationError(
-        f"Somebody changed “{section.title}” while you were writing. Your text is not saved, but still here. "
-        "Compare both, then save again.",
+        f"Someone else changed “{section.title}” while you were editing. Your changes are still in the form "
+        "but have not been saved. Review the differences, then save again.",
         code="changed_meanwhile",
         difference=list(changes),
     )
@@ -164,15 +170,15 @@ def _build_draft_conflict(playbook: Playbook, draft: Revision | None, content: s
     """Return the conflict error for a draft that another user started, published or discarded."""
     if draft is None:
         return ApplicationError(
-            "What you began from was published anew or discarded meanwhile. Your text was not saved. "
-            "See the difference to what is published, then save it as a new draft.",
+            "The revision you were editing has since been published, replaced or discarded. Your changes "
+            "were not saved. Compare them with the published revision, then save them as a new draft.",
             code="changed_meanwhile",
         )
     _, definition = lifecycle.parse_content(content)
     changes = diff_playbooks(library.get_definition(draft), definition).sentences
     return ApplicationError(
-        f"Somebody else began revision {draft.number} meanwhile. Your text was not saved. "
-        "See the difference, then save over it.",
+        f"Someone else created revision {draft.number} while you were editing. Your changes were not saved. "
+        "Review the differences, then save again to overwrite that draft.",
         code="changed_meanwhile",
         difference=list(changes),
     )

@@ -96,6 +96,7 @@ def _merge_field(old_text: str, name: str, value: Any) -> list[str]:
     """Return the field's lines with `value` merged into the existing YAML, or an empty list if that fails."""
     yaml = YAML(typ="rt", pure=True)
     yaml.preserve_quotes, yaml.width = True, 1_000_000
+    # Match the list indentation that the author used.
     offset = len(first_item[1]) if (first_item := LIST_ITEM_RE.search(old_text)) else 2
     yaml.indent(mapping=2, sequence=offset + 2, offset=offset)
     buffer = StringIO()
@@ -112,6 +113,7 @@ def _merge_field(old_text: str, name: str, value: Any) -> list[str]:
 
 def merge(old: Any, new: Any) -> Any:
     """Return `new`, reusing the unchanged nodes of `old` so that their comments are preserved."""
+    # Booleans are excluded because True == 1 and False == 0.
     if old == new and type(old) is not bool:
         return old
     if isinstance(old, CommentedMap) and isinstance(new, dict):

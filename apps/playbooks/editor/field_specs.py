@@ -163,6 +163,7 @@ def row_to_input(row: dict[str, Any]) -> dict[str, Any]:
 
 
 def _preserve_rows_notation(spec: FieldSpec, old: Any, new: Any) -> Any:
+    """Return the `new` rows, reusing equivalent rows from `old` and the notation of rows that were edited in place."""
     row_spec = FieldSpec(spec.name, "group", "", fields=spec.fields, short=spec.short)
     if isinstance(new, dict):
         return {name: preserve_notation(row_spec, old.get(name), new_row) for name, new_row in new.items()}

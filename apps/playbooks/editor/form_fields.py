@@ -54,7 +54,7 @@ class HiddenJSONField(forms.CharField):
         try:
             return json.loads(text) if text else None
         except (ValueError, RecursionError):
-            raise forms.ValidationError("This cannot be read any more. Edit it in the text.") from None
+            raise forms.ValidationError("Invalid value. Edit this field in the YAML editor.") from None
 
 
 def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> forms.Field:
@@ -92,7 +92,7 @@ def _build_lines_field(spec: FieldSpec, field_kwargs: dict[str, Any], available:
 def _build_choice_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
     choices = [(option, get_choice_label(option)) for option in spec.options]
     field_kwargs["initial"] = field_kwargs["initial"] or spec.default
-    return forms.ChoiceField(choices=choices if spec.default else [("", "Not said"), *choices], **field_kwargs)
+    return forms.ChoiceField(choices=choices if spec.default else [("", "Not set"), *choices], **field_kwargs)
 
 
 def _build_multiple_choice_field(
@@ -129,11 +129,7 @@ def with_current_values(choices: Choices, current_values: Any) -> Choices:
     valid_values = {value for value, _ in choices}
     return [
         *choices,
-        *(
-            (str(current), f"{current} (not known here)")
-            for current in current_values
-            if str(current) not in valid_values
-        ),
+        *((str(current), f"{current} (unknown)") for current in current_values if str(current) not in valid_values),
     ]
 
 

@@ -21,18 +21,18 @@ class DraftForm(forms.Form):
     """
 
     content = forms.CharField(
-        label="Playbook, as YAML",
+        label="Playbook YAML",
         strip=False,
         widget=forms.Textarea(
             attrs={"class": "code", "rows": 36, "spellcheck": "false", "autocapitalize": "off", "wrap": "off"}
         ),
     )
     comment = forms.CharField(
-        label="What changed and why",
+        label="Change description",
         required=False,
         max_length=MAX_COMMENT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Needed to publish. People read it at night.",
+        help_text="Required to publish.",
     )
     number = forms.IntegerField(required=False, min_value=1, max_value=10**6, widget=forms.HiddenInput)
     edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
@@ -42,14 +42,14 @@ class DocumentForm(forms.Form):
     """A document to import, uploaded or pasted."""
 
     file = forms.FileField(
-        label="A file",
+        label="File",
         required=False,
         allow_empty_file=True,
         help_text="Markdown or plain text, up to 256 KB.",
         widget=forms.FileInput(attrs={"accept": ".md,.markdown,.txt,text/markdown,text/plain"}),
     )
     text = forms.CharField(
-        label="Or its text",
+        label="Or paste the text",
         required=False,
         strip=False,
         widget=forms.Textarea(attrs={"class": "code", "rows": 16, "spellcheck": "false"}),
@@ -60,9 +60,12 @@ class DocumentForm(forms.Form):
         cleaned_data = super().clean() or {}
         file = cleaned_data.get("file")
         if file is None and not (cleaned_data.get("text") or "").strip():
-            raise forms.ValidationError("Choose a file, or paste the text of the document.")
+            raise forms.ValidationError("Choose a file or paste the document text.")
         if file is not None and file.size > MAX_DOCUMENT_BYTES:
-            raise forms.ValidationError(f"“{file.name[:80]}” is larger than 256 KB. Nothing was saved. Split it.")
+            raise forms.ValidationError(
+                f"“{file.name[:80]}” exceeds the 256 KB limit. Nothing was saved. Split the document into smaller "
+                "files."
+            )
         return cleaned_data
 
     def get_document(self) -> dict[str, Any]:
@@ -88,10 +91,10 @@ class PublicationForm(forms.Form):
     """A publication comment and justifications for new warnings, either shared or one per warning."""
 
     comment = forms.CharField(
-        label="What changed and why",
+        label="Change description",
         max_length=MAX_COMMENT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="People read it at night.",
+        help_text="Describe what changed and why.",
     )
     edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
 
@@ -112,13 +115,11 @@ class PublicationForm(forms.Form):
         ]
         self.open_findings = [finding for finding in lint_report.warnings if finding.key not in earlier_reasons]
         if len(self.open_findings) == 1:
-            self.fields["reason"] = _build_reason_field("Why this may stand", required=True)
+            self.fields["reason"] = _build_reason_field("Justification", required=True)
         elif self.open_findings:
-            self.fields["reason"] = _build_reason_field(
-                "One reason for all that have none of their own", required=False
-            )
+            self.fields["reason"] = _build_reason_field("Default justification for all warnings", required=False)
             self.fields |= {
-                finding.key: _build_reason_field("Why this may stand", required=False) for finding in self.open_findings
+                finding.key: _build_reason_field("Justification", required=False) for finding in self.open_findings
             }
 
     def iter_reason_fields(self) -> Iterator[tuple[Finding, forms.BoundField]]:

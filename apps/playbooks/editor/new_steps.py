@@ -14,13 +14,13 @@ from apps.timeline.exceptions import InvalidInputError
 
 BUILT_IN_STEPS: dict[str, tuple[str, dict[str, Any]]] = {
     "human": (
-        "Something a person does",
-        {"name": "Look at it yourself", "human": "Say what to do and what to look for."},
+        "Manual step",
+        {"name": "Manual step", "human": "Describe what to do and the expected result."},
     ),
-    "check": ("The application answers", {"name": "The application answers", "check": {"path": "/", "status": 200}}),
+    "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (
-        "Approval before it continues",
-        {"name": "It may go on", "approvals": {"all_of": ["technical-lead"], "due_minutes": 10}},
+        "Approval gate",
+        {"name": "Approve the next steps", "approvals": {"all_of": ["technical-lead"], "due_minutes": 10}},
     ),
 }
 ChoiceGroup = tuple[str, list[tuple[str, str]]]
@@ -29,7 +29,7 @@ ChoiceGroup = tuple[str, list[tuple[str, str]]]
 def list_step_choices(organisation_id: Any) -> list[ChoiceGroup]:
     """Return `(heading, [(step_type, label)])` groups of the available steps, built-in steps first."""
     built_in = [(step_type, label) for step_type, (label, _) in BUILT_IN_STEPS.items()]
-    return [("Without a connection", built_in), *_iter_connected_choices(organisation_id)]
+    return [("Built-in", built_in), *_iter_connected_choices(organisation_id)]
 
 
 def build_new_step(step_type: str) -> dict[str, Any]:
@@ -37,22 +37,23 @@ def build_new_step(step_type: str) -> dict[str, Any]:
     if step_type in BUILT_IN_STEPS:
         return dict(BUILT_IN_STEPS[step_type][1])
     kind, _, use = step_type.partition(":")
-    if kind == "use" and (offers := get_installed_catalogue().get_actions(use)):
-        return {"name": offers[0].action.title, "use": use} | _get_example_parameters("use", use)
+    if kind == "use" and (provider_actions := get_installed_catalogue().get_actions(use)):
+        return {"name": provider_actions[0].action.title, "use": use} | _get_example_parameters("use", use)
     if kind == "ask" and (checks := get_installed_catalogue().get_checks(use)):
         return {"name": checks[0].check.title, "check": {"use": use, **_get_example_parameters("check", use)}}
-    raise InvalidInputError("Choose what the step does. Nothing was added.", field="what")
+    raise InvalidInputError("Select a step type. No step was added.", field="what")
 
 
 def _iter_connected_choices(organisation_id: Any) -> Iterator[ChoiceGroup]:
+    """Yield a group of actions and checks for each connection role that the organisation has connected."""
     connections = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by()
     connected = set(connections.values_list("role", "connection__provider").distinct())
     for role, heading in ROLES.items():
         choices = {
-            f"use:{use}": offer.action.title
-            for use, offers in get_installed_catalogue().actions_by_use
-            for offer in offers
-            if use.startswith(f"{role}.") and (role, offer.provider) in connected
+            f"use:{use}": provider_action.action.title
+            for use, provider_actions in get_installed_catalogue().actions_by_use
+            for provider_action in provider_actions
+            if use.startswith(f"{role}.") and (role, provider_action.provider) in connected
         }
         choices |= {
             f"ask:{use}": f"Check: {provider_check.check.title}"

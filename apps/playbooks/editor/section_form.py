@@ -18,7 +18,11 @@ from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
 from apps.playbooks.yaml_text.problems import Problem
 
-APPROVAL_MODES = {"all": "One of each role", "any": "Some of these roles", "nobody": "Nobody"}
+APPROVAL_MODES = {
+    "all": "One user from each role",
+    "any": "Users from any of these roles",
+    "nobody": "No approval required",
+}
 ALWAYS_SET_KINDS = frozenset({"choice", "yes_no", "choices"})  # these have a value even when untouched
 
 
@@ -71,14 +75,14 @@ class DynamicForm(forms.Form):
 
     def get_default_rule_label(self, spec: FieldSpec) -> str:
         """Return the label for leaving an approval rule unset."""
-        return "As otherwise" if spec.name in SEVERITIES else "One incident commander or technical lead"
+        return "Same as the default rule" if spec.name in SEVERITIES else "One incident commander or technical lead"
 
     def clean(self) -> dict[str, Any]:
         """Require roles if approval is required, because an empty list would mean that no approval is needed."""
         cleaned_data = super().clean() or self.cleaned_data
         for prefix in self.rule_prefixes:
             if cleaned_data.get(f"{prefix}-who") in ("all", "any") and cleaned_data.get(f"{prefix}-voters") == []:
-                self.add_error(f"{prefix}-voters", "Choose the roles, or say above that nobody must approve.")
+                self.add_error(f"{prefix}-voters", "Select at least one role, or choose “No approval required”.")
         return cleaned_data
 
     def to_playbook_fields(self) -> dict[str, Any]:
@@ -91,6 +95,7 @@ class DynamicForm(forms.Form):
         for problem in problems:
             path = problem.path
             while path and path not in field_by_path:
+                # Strip the last path segment: `.name`, `[index]` or the top-level field.
                 path = re.sub(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$", "", path)
             line_prefix = f"Line {problem.line}: " if problem.line and not path else ""
             self.add_error(field_by_path.get(path), f"{line_prefix}{problem.message}")
@@ -118,7 +123,7 @@ class DynamicForm(forms.Form):
         voters = rule.get("any_of") or rule.get("all_of") or []
         self.rule_prefixes.append(name)
         self.fields[f"{name}-who"] = forms.ChoiceField(
-            label="Who must approve",
+            label="Required approvers",
             required=False,
             choices=[("", self.get_default_rule_label(spec)), *APPROVAL_MODES.items()],
             initial=mode,
@@ -141,6 +146,7 @@ class DynamicForm(forms.Form):
         ]
 
     def _build_row_nodes(self, spec: FieldSpec, value: Any, name: str) -> list[LayoutNode]:
+        """Build a node per row. A bound form takes its rows from the posted data, applying `more` and `less`."""
         row_values = _get_row_values(spec, value)
         indexes = list(range(len(row_values)))
         if self.is_bound:

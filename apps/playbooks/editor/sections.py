@@ -48,24 +48,24 @@ class EditorSection:
 
 SECTIONS = (
     EditorSection(
-        "about", "About it", "Who answers for it, who reads it, and whom to call.",
+        "about", "Details", "Owner, reviewers and contacts.",
         ("name", "summary", "kind", PLAIN_FIELDS_MARKER, "contacts", "links", "tags", "language", "fits"),
     ),
     EditorSection(
-        "use", "When to use it", "What people read before they propose it, and what they fill in.",
+        "use", "When to use", "Guidance, triggers and inputs for requesters.",
         ("when_to_use", "when_not_to_use", "triggers", "decisions", "safeguards", "inputs"),
     ),
-    EditorSection("agreement", "Who must approve", "Before anything is sent, and who is told.", ("approvals",)),
+    EditorSection("agreement", "Approvals", "Required approvers, escalation and notifications.", ("approvals",)),
     EditorSection(
-        "cost", "What it costs", "What people compare it by, and how long it may take.",
+        "cost", "Impact and targets", "Downtime, data loss and recovery time targets.",
         ("recovery", "losses", "targets", PLAIN_FIELDS_MARKER),
     ),
     EditorSection(
-        "afterwards", "Afterwards", "Follow-up checks, checklists, and what to do when it fails.",
+        "afterwards", "After the run", "Follow-up checks, checklists and the fallback playbook.",
         ("verification", "checklists", PLAIN_FIELDS_MARKER, "if_it_fails"),
     ),
     EditorSection(
-        "messages", "Messages", "What people are told, and how often.", ("messages", PLAIN_FIELDS_MARKER),
+        "messages", "Messages", "Message templates and the update interval.", ("messages", PLAIN_FIELDS_MARKER),
     ),
 )  # fmt: skip
 SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
@@ -99,16 +99,10 @@ def apply_values(section: EditorSection, content: str, new_values: Mapping[str, 
 
 def get_available_choices(organisation_id: Any, *, exclude_slug: str = "") -> AvailableChoices:
     """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
-    checks = [
-        (
-            use,
-            (
-                f"{', '.join(dict.fromkeys(provider_check.provider.name for provider_check in provider_checks))}: "
-                f"{provider_checks[0].check.title}"
-            ),
-        )
-        for use, provider_checks in get_installed_catalogue().checks_by_use
-    ]
+    checks = []
+    for use, provider_checks in get_installed_catalogue().checks_by_use:
+        provider_names = dict.fromkeys(provider_check.provider.name for provider_check in provider_checks)
+        checks.append((use, f"{', '.join(provider_names)}: {provider_checks[0].check.title}"))
     playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
     return AvailableChoices(list(get_role_names(organisation_id).items()), list(playbooks), checks)
 

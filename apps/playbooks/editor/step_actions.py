@@ -37,13 +37,12 @@ def add(playbook: Playbook, step_type: str, *, by: Person, expected_digest: str)
 def move(playbook: Playbook, position: int, destination: str, *, by: Person, expected_digest: str) -> int:
     """Move a step `up`, `down` or to a numbered position, clamped to the list. Return its new position."""
     content, _ = drafts.get_editor_content(playbook)
-    requested_position = (
-        position + MOVE_OFFSETS.get(destination, 0)
-        if destination in MOVE_OFFSETS
-        else int(destination)
-        if destination.isdecimal() and len(destination) < 4
-        else position
-    )
+    if destination in MOVE_OFFSETS:
+        requested_position = position + MOVE_OFFSETS[destination]
+    elif destination.isdecimal() and len(destination) < 4:
+        requested_position = int(destination)
+    else:
+        requested_position = position
     new_position = min(max(requested_position, 1), _count_steps(content))
     _apply_change(
         playbook,
@@ -60,9 +59,9 @@ def duplicate(playbook: Playbook, position: int, *, by: Person, expected_digest:
 
     def change(text: str) -> str:
         names = [step["name"] for step in reader.parse_yaml(text).to_python()["steps"]]
-        name, number = f"{names[position - 1]}, again", 2
+        name, number = f"{names[position - 1]} (copy)", 2
         while name in names:
-            name, number = f"{names[position - 1]}, again {number}", number + 1
+            name, number = f"{names[position - 1]} (copy {number})", number + 1
         return update_step(step_order.duplicate(text, position), position + 1, {"name": name})
 
     _apply_change(playbook, by=by, expected_digest=expected_digest, position=position, change=change)
@@ -73,7 +72,7 @@ def remove(playbook: Playbook, position: int, *, by: Person, expected_digest: st
     """Remove a step and return its YAML lines for `restore`. Raises `ApplicationError` for the only step."""
     content, _ = drafts.get_editor_content(playbook)
     if _count_steps(content) < 2:
-        raise ApplicationError("A playbook needs at least one step. Add another one first, then remove this one.")
+        raise ApplicationError("A playbook must have at least one step. Add another step before removing this one.")
     removed: list[str] = []
 
     def change(text: str) -> str:
@@ -108,10 +107,10 @@ def _apply_change(
     content, draft = drafts.get_editor_content(playbook)
     if expected_digest is not None and expected_digest != compute_steps_digest(content):
         raise ApplicationError(
-            "Somebody changed the steps meanwhile, so nothing was changed. Look at them, then do it again."
+            "Someone else changed the steps. Nothing was changed. Review the current steps and try again."
         )
     if position is not None and not 1 <= position <= _count_steps(content):
-        raise NotFoundError("This playbook has no such step.")
+        raise NotFoundError("Step not found.")
     new_content = change(content)
     drafts.save(playbook, by=by, content=new_content, **drafts.get_version_fields(playbook, draft))
     return _count_steps(new_content)

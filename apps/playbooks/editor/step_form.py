@@ -45,12 +45,12 @@ class StepForm(DynamicForm):
         """Build the fields for `step`. `step_document` is the step as written in the YAML."""
         super().__init__(data, available, **kwargs)
         self.step, self.step_document = step, step_document
-        self.fields["name"] = _build_line_field("What it does, in words people will read", step.name, MAX_NAME_LENGTH)
+        self.fields["name"] = _build_line_field("Step name", step.name, MAX_NAME_LENGTH)
         for name, field in _iter_type_fields(step, catalogue):
             self.fields[name] = field
-        self.fields["gives_up_seconds"] = _build_seconds_field("Gives up after, in seconds", step.gives_up_seconds)
+        self.fields["gives_up_seconds"] = _build_seconds_field("Timeout (seconds)", step.gives_up_seconds)
         self.fields["on_failure"] = forms.ChoiceField(
-            label="If it fails",
+            label="On failure",
             choices=[(str(choice), ON_FAILURE_LABELS[choice]) for choice in OnFailure],
             initial=str(step.on_failure),
         )
@@ -60,7 +60,7 @@ class StepForm(DynamicForm):
 
     def get_default_rule_label(self, spec: FieldSpec) -> str:
         """Return the label for a step without an approval rule."""
-        return "Nobody is asked once more"
+        return "No additional approval"
 
     @property
     def shows_advanced_fields(self) -> bool:
@@ -111,29 +111,32 @@ def _as_replacement(value: Any, old: Any) -> Any:
 
 
 def _iter_type_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, forms.Field]]:
+    """Yield `(name, form field)` for the fields that are specific to the step's type."""
     if isinstance(step, ActionStep):
-        offers = catalogue.get_actions(step.use)
-        yield from _iter_parameter_fields(offers[0].action.parameters if offers else (), step.parameters)
+        provider_actions = catalogue.get_actions(step.use)
+        yield from _iter_parameter_fields(
+            provider_actions[0].action.parameters if provider_actions else (), step.parameters
+        )
     elif isinstance(step, CheckStep) and step.check.use:
         checks = catalogue.get_checks(step.check.use)
         yield from _iter_parameter_fields(checks[0].check.list_parameters() if checks else (), step.check.parameters)
-        yield "within_seconds", _build_seconds_field("Must hold within, in seconds", step.check.within_seconds)
+        yield "within_seconds", _build_seconds_field("Must pass within (seconds)", step.check.within_seconds)
     elif isinstance(step, CheckStep):
         check = step.check
-        yield "path", _build_line_field("Path under the public address", check.path, 2000, required=not check.url)
+        yield "path", _build_line_field("Path (relative to the public URL)", check.path, 2000, required=not check.url)
         if check.url:
-            yield "url", _build_line_field("Whole address", check.url, 2000, required=False)
+            yield "url", _build_line_field("Full URL", check.url, 2000, required=False)
         yield (
             "status",
             forms.IntegerField(
-                label="Wanted status", required=False, min_value=100, max_value=599, initial=check.status
+                label="Expected status code", required=False, min_value=100, max_value=599, initial=check.status
             ),
         )
-        yield "contains", _build_line_field("Wanted in the answer", check.contains, 10_000, required=False)
-        yield "within_seconds", _build_seconds_field("Must hold within, in seconds", check.within_seconds)
+        yield "contains", _build_line_field("Expected response text", check.contains, 10_000, required=False)
+        yield "within_seconds", _build_seconds_field("Must pass within (seconds)", check.within_seconds)
     elif isinstance(step, HumanStep):
-        yield "human", _build_text_field("What to do", step.instructions)
-        yield "evidence", forms.BooleanField(label="Asks for evidence", required=False, initial=step.evidence)
+        yield "human", _build_text_field("Instructions", step.instructions)
+        yield "evidence", forms.BooleanField(label="Requires evidence", required=False, initial=step.evidence)
         yield "restores", forms.BooleanField(label="Restores a database", required=False, initial=step.restores)
 
 

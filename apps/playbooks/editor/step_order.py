@@ -77,6 +77,7 @@ def _split_playbook(content: str) -> SplitPlaybook:
 
 
 def _split_block_steps(content: str) -> SplitPlaybook | None:
+    """Split a playbook whose steps are a block-style list. Return None for any other layout."""
     ranges, lines = find_field_ranges(content), content.split("\n")
     nodes = reader.parse_yaml(content).value["steps"].value  # type: ignore[call-overload,index,union-attr]
     if ranges is None or not isinstance(nodes, list):
@@ -134,6 +135,7 @@ def _get_dash_indent(lines: list[str]) -> int:
 
 
 def _shift_indent(line: str, offset: int) -> str:
-    if offset >= 0 or not line.strip():
-        return " " * offset + line if line.strip() else line
-    return line[-offset:]
+    """Indent the line by `offset` columns, or dedent it if `offset` is negative. Blank lines are unchanged."""
+    if not line.strip():
+        return line
+    return " " * offset + line if offset >= 0 else line[-offset:]

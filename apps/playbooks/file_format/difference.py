@@ -14,15 +14,15 @@ from apps.playbooks.file_format.difference_steps import format_change, format_va
 from apps.playbooks.file_format.writer import to_document, to_yaml
 
 CONTEXT_LINES = 3
-LIST_FIELD_LABELS = {"triggers": "Triggers", "losses": "Losses", "links": "Links"}
+LIST_FIELD_LABELS = {"triggers": "Triggers", "losses": "Data loss", "links": "Links"}
 KEYED_LIST_FIELDS = {
     "messages": ("message", "name"),
     "checklists": ("checklist", "title"),
     "contacts": ("contact", "name"),
     "decisions": ("decision rule", "issue"),
-    "verification": ("stage of verification", "title"),
+    "verification": ("follow-up check stage", "title"),
 }
-MAPPING_FIELD_LABELS = {"recovery": "What it costs and gives", "targets": "The targets"}
+MAPPING_FIELD_LABELS = {"recovery": "Recovery profile", "targets": "Targets"}
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,8 @@ def diff_lines(old_text: str, new_text: str) -> Iterator[DiffLine]:
     old, new = old_text.splitlines(), new_text.splitlines()
     matcher = SequenceMatcher(None, old, new, autojunk=False)
     for index, group in enumerate(matcher.get_grouped_opcodes(CONTEXT_LINES)):
-        if index or group[0][1] or group[0][3]:
+        _, first_old_index, _, first_new_index, _ = group[0]
+        if index or first_old_index or first_new_index:  # lines were skipped before this group
             yield DiffLine("…", None, None, "")
         for tag, old_from, old_to, new_from, new_to in group:
             if tag == "equal":
@@ -81,7 +82,7 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
     yield from difference_steps.describe_changes(old, new)
     before, after = to_document(old), to_document(new)
     plain_specs = playbook.get_plain_fields()
-    scalar_labels = {"name": "The name"} | {
+    scalar_labels = {"name": "Name"} | {
         name: plain_field.changed for name, plain_field in plain_specs.items() if not plain_field.is_list
     }
     for field, label in scalar_labels.items():
@@ -102,9 +103,9 @@ def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
     for field, label in MAPPING_FIELD_LABELS.items():
         yield from _describe_field_changes(label, before.get(field, {}), after.get(field, {}))
     if before.get("fits") != after.get("fits"):
-        yield "Where it is published by default changed."
+        yield "The playbook scope (organisations and services) changed."
     if before["slug"] != after["slug"]:
-        yield format_change("The slug", before["slug"], after["slug"])
+        yield format_change("Slug", before["slug"], after["slug"])
 
 
 def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str]:
@@ -112,38 +113,35 @@ def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str
     for severity in sorted({*old.approvals_by_severity, *new.approvals_by_severity}):
         before, after = old.approvals_for(severity), new.approvals_for(severity)
         if (before, after) != (old.approvals, new.approvals):
-            yield from _describe_rule_changes(f"At {severity}: ", before, after)
+            yield from _describe_rule_changes(f"{severity}: ", before, after)
 
 
 def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Iterator[str]:
     if (old.all_of, old.any_of, old.needed) != (new.all_of, new.any_of, new.needed):
-        yield (
-            f"{prefix}{_summarise_approver_change(old, new)}: it was {format_approvers(old)}, "
-            f"now {format_approvers(new)}."
-        )
+        yield (f"{prefix}{_summarise_approver_change(old, new)}: {format_approvers(old)} → {format_approvers(new)}.")
     if old.due_minutes != new.due_minutes:
-        yield prefix + format_change("The time to approve in minutes", old.due_minutes, new.due_minutes)
+        yield prefix + format_change("Escalation delay (minutes)", old.due_minutes, new.due_minutes)
     if old.expires_minutes != new.expires_minutes:
-        yield prefix + format_change("The minutes until the request expires", old.expires_minutes, new.expires_minutes)
+        yield prefix + format_change("Request expiry (minutes)", old.expires_minutes, new.expires_minutes)
     if old.told_after != new.told_after:
-        yield prefix + format_change("Others are told afterwards", list(old.told_after), list(new.told_after))
+        yield prefix + format_change("Roles notified afterwards", list(old.told_after), list(new.told_after))
     if old.ladder != new.ladder:
-        yield f"{prefix}Others are called while nobody has decided."
+        yield f"{prefix}Escalation policy changed."
 
 
 def _summarise_approver_change(old: Approvals, new: Approvals) -> str:
     """Summarise how the set of required approvers changed."""
     removed, added = set(old.all_of) - set(new.all_of), set(new.all_of) - set(old.all_of)
     if old.any_of or new.any_of or bool(removed) == bool(added):
-        return "Other people must approve"
+        return "Required approvers changed"
     count = len(removed or added)
-    return f"{'One role' if count == 1 else f'{count} roles'} {'fewer' if removed else 'more'} must approve"
+    return f"{count} required approver{'' if count == 1 else 's'} {'removed' if removed else 'added'}"
 
 
 def format_approvers(rule: Approvals) -> str:
-    """Format a rule's approvers: `founder and client-success-lead`, `2 of cto, founder, owner` or `nobody`."""
+    """Format a rule's approvers: `founder and client-success-lead`, `2 of cto, founder, owner` or `no one`."""
     if rule.needs_no_approval:
-        return "nobody"
+        return "no one"
     if rule.all_of:
         return " and ".join(rule.all_of)
     if rule.needed == 1:
@@ -155,16 +153,16 @@ def _describe_list_changes(label: str, old: list[Any], new: list[Any]) -> Iterat
     yield from (f"{label}: removed {format_value(entry)}." for entry in old if entry not in new)
     yield from (f"{label}: added {format_value(entry)}." for entry in new if entry not in old)
     if old != new and sorted(map(repr, old)) == sorted(map(repr, new)):
-        yield f"{label}: the order changed."
+        yield f"{label}: reordered."
 
 
 def _describe_field_changes(label: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
     for name in dict.fromkeys([*old, *new]):
         if old.get(name) != new.get(name):
-            yield format_change(f"{label}, {name.replace('_', ' ')}", old.get(name), new.get(name))
+            yield format_change(f"{label} ({name.replace('_', ' ')})", old.get(name), new.get(name))
 
 
 def _describe_keyed_changes(noun: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    yield from (f"The {noun} “{name}” is gone." for name in old if name not in new)
-    yield from (f"There is a new {noun}, “{name}”." for name in new if name not in old)
-    yield from (f"The {noun} “{name}” changed." for name in old if name in new and old[name] != new[name])
+    yield from (f"Removed {noun} “{name}”." for name in old if name not in new)
+    yield from (f"Added {noun} “{name}”." for name in new if name not in old)
+    yield from (f"Changed {noun} “{name}”." for name in old if name in new and old[name] != new[name])

@@ -13,20 +13,20 @@ IndexPair = tuple[int | None, int | None]
 
 
 ON_FAILURE_DESCRIPTIONS = {
-    "halt": "stops the run",
-    "continue": "lets the run go on",
-    "compensate": "puts earlier steps back",
+    "halt": "“halt the run”",
+    "continue": "“continue”",
+    "compensate": "“undo completed steps”",
 }
 
 
-FIELD_CHANGE_DESCRIPTIONS = {
-    "only_if": "belongs to the plan under another condition",
-    "if_it_fails": "goes on with another playbook when it fails",
-    "turns_on": "turns something else on",
-    "turns_off": "turns something else off",
-    "risk": "has another risk",
-    "changes": "changes something else",
-    "expect": "is done when people see something else",
+STEP_FIELD_LABELS = {
+    "only_if": "conditions",
+    "if_it_fails": "fallback playbook",
+    "turns_on": "“Enables” state",
+    "turns_off": "“Disables” state",
+    "risk": "risk",
+    "changes": "effect",
+    "expect": "expected result",
 }
 
 
@@ -35,9 +35,9 @@ def describe_changes(old: Definition, new: Definition) -> Iterator[str]:
     pairs = _match_steps(old.steps, new.steps)
     for old_index, new_index in pairs:
         if old_index is None and new_index is not None:
-            yield f"Step {new_index + 1} is new: {_format_step(new.steps[new_index])}."
+            yield f"Step {new_index + 1} added: {_format_step(new.steps[new_index])}."
         elif old_index is not None and new_index is None:
-            yield f"Step {old_index + 1} is gone: {_format_step(old.steps[old_index])}."
+            yield f"Step {old_index + 1} removed: {_format_step(old.steps[old_index])}."
         elif old_index is not None and new_index is not None:
             yield from _describe_step_changes(new_index + 1, old.steps[old_index], new.steps[new_index])
     yield from _describe_moves(
@@ -85,7 +85,7 @@ def _describe_moves(new: Definition, pairs: list[tuple[int, int]]) -> Iterator[s
         destination = (
             f"before step {next_unmoved + 1}" if next_unmoved is not None else f"after step {order[index - 1] + 1}"
         )
-        yield f"Step {old_index + 1} now comes {destination}: {new.steps[new_index].name}."
+        yield f"Step {old_index + 1} moved {destination}: {new.steps[new_index].name}."
 
 
 def _longest_increasing_subsequence(order: list[int]) -> set[int]:
@@ -104,7 +104,7 @@ def _pick_longest(subsequences: list[list[int]]) -> list[int]:
 
 def _describe_step_changes(position: int, old: Step, new: Step) -> Iterator[str]:
     if old.name != new.name:
-        yield f"Step {position} is called “{new.name}”, was “{old.name}”."
+        yield f"Step {position} renamed from “{old.name}” to “{new.name}”."
     if isinstance(old, ActionStep) and isinstance(new, ActionStep):
         yield from _describe_action_changes(position, old, new)
     elif isinstance(old, CheckStep) and isinstance(new, CheckStep):
@@ -113,35 +113,29 @@ def _describe_step_changes(position: int, old: Step, new: Step) -> Iterator[str]
         yield from _describe_manual_changes(position, old, new)
     if old.on_failure is not new.on_failure:
         before, after = ON_FAILURE_DESCRIPTIONS[old.on_failure], ON_FAILURE_DESCRIPTIONS[new.on_failure]
-        yield f"Step {position}: a failure now {after}, it used to be that it {before}."
+        yield f"Step {position} failure handling changed from {before} to {after}."
     if old.gives_up_seconds != new.gives_up_seconds:
-        yield format_change(
-            f"Step {position} gives up after another time, in seconds", old.gives_up_seconds, new.gives_up_seconds
-        )
+        yield format_change(f"Step {position} timeout (seconds)", old.gives_up_seconds, new.gives_up_seconds)
     if old.usual_seconds != new.usual_seconds:
-        yield format_change(
-            f"Step {position} usually takes another time, in seconds", old.usual_seconds, new.usual_seconds
-        )
+        yield format_change(f"Step {position} typical duration (seconds)", old.usual_seconds, new.usual_seconds)
     if old.approvals != new.approvals:
-        yield format_change(
-            f"Step {position} needs other people to agree before it begins", *map(_format_step_approvals, (old, new))
-        )
-    for field, description in FIELD_CHANGE_DESCRIPTIONS.items():
+        yield format_change(f"Step {position} required approvers", *map(_format_step_approvals, (old, new)))
+    for field, label in STEP_FIELD_LABELS.items():
         old_value, new_value = serialize_step(old).get(field), serialize_step(new).get(field)
         if old_value != new_value:
-            yield format_change(f"Step {position} {description}", old_value, new_value)
+            yield format_change(f"Step {position} {label}", old_value, new_value)
     if old.losses != new.losses:
         loss_texts = [[loss.text for loss in step.losses] for step in (old, new)]
-        yield format_change(f"Step {position} loses something else", *loss_texts)
+        yield format_change(f"Step {position} data loss", *loss_texts)
 
 
 def _describe_action_changes(position: int, old: ActionStep, new: ActionStep) -> Iterator[str]:
     if old.use != new.use:
-        yield f"Step {position} does something else: it was {old.use}, now {new.use}."
+        yield f"Step {position} action changed from {old.use} to {new.use}."
     for name in [*old.parameters, *(name for name in new.parameters if name not in old.parameters)]:
         before, after = old.parameters.get(name), new.parameters.get(name)
         if before != after:
-            change = f"{name} was {format_value(before)}, now {format_value(after)}"
+            change = f"{name} changed from {format_value(before)} to {format_value(after)}"
             yield f"Step {position} {_describe_parameter_effect(new, name, before, after)}: {change}."
 
 
@@ -150,29 +144,31 @@ def _describe_parameter_effect(step: ActionStep, name: str, before: object, afte
     if name == "prefix" and isinstance(before, str) and isinstance(after, str):
         new_prefix, old_prefix = after.rstrip("*"), before.rstrip("*")
         if old_prefix.startswith(new_prefix):
-            return "deletes more"
-        return "deletes less" if new_prefix.startswith(old_prefix) else "deletes something else"
+            return "deletes more keys"
+        return "deletes fewer keys" if new_prefix.startswith(old_prefix) else "deletes different keys"
     if step.is_message:
-        return "says something else" if name in ("text", "content", "summary") else "tells somebody else"
-    return "changes"
+        return (
+            "sends a different message" if name in ("text", "content", "summary") else "notifies different recipients"
+        )
+    return "updated"
 
 
 def _describe_check_changes(position: int, old: CheckStep, new: CheckStep) -> Iterator[str]:
     old_timeout, new_timeout = old.check.within_seconds, new.check.within_seconds
     if old_timeout != new_timeout:
         yield (
-            f"Step {position} waits {'longer' if new_timeout > old_timeout else 'shorter'}: {new_timeout} s, "
-            f"was {old_timeout} s."
+            f"Step {position} check timeout {'increased' if new_timeout > old_timeout else 'decreased'} from "
+            f"{old_timeout}s to {new_timeout}s."
         )
     if old.check.use != new.check.use:
         targets = [step.check.use or step.check.path or step.check.url for step in (old, new)]
-        yield format_change(f"Step {position} asks something else", *targets)
+        yield format_change(f"Step {position} check", *targets)
         return
     before, after = _flatten_check(old), _flatten_check(new)
     for name in sorted({*before, *after} - {"within_seconds"}):
         if before.get(name) != after.get(name):
-            change = f"{name} was {format_value(before.get(name))}, now {format_value(after.get(name))}"
-            yield f"Step {position} checks something else: {change}."
+            change = f"{name} changed from {format_value(before.get(name))} to {format_value(after.get(name))}"
+            yield f"Step {position} check updated: {change}."
 
 
 def _flatten_check(step: CheckStep) -> dict[str, Any]:
@@ -183,9 +179,9 @@ def _flatten_check(step: CheckStep) -> dict[str, Any]:
 
 def _describe_manual_changes(position: int, old: HumanStep, new: HumanStep) -> Iterator[str]:
     if old.instructions != new.instructions:
-        yield format_change(f"Step {position} asks people for something else", old.instructions, new.instructions)
+        yield format_change(f"Step {position} instructions", old.instructions, new.instructions)
     if old.evidence != new.evidence:
-        yield f"Step {position} {'now needs' if new.evidence else 'no longer needs'} evidence."
+        yield f"Step {position} {'now requires' if new.evidence else 'no longer requires'} evidence."
     if old.restores != new.restores:
         yield f"Step {position} is {'now' if new.restores else 'no longer'} marked as a database restore."
 
@@ -194,16 +190,16 @@ def _format_step_approvals(step: Step) -> str:
     """Format a step's approval rule briefly: "technical-lead, reliability-partner" or "1 of a, b"."""
     rule = step.approvals
     if rule is None:
-        return "nobody more"
+        return "none"
     approvers = ", ".join(rule.all_of) if rule.all_of else f"{rule.needed} of {', '.join(rule.any_of)}"
-    deadline = f", due after {rule.due_minutes} min" if rule.due_minutes else ""
-    return f"{approvers}{deadline}, void after {rule.expires_minutes} min"
+    deadline = f", escalates after {rule.due_minutes} min" if rule.due_minutes else ""
+    return f"{approvers}{deadline}, expires after {rule.expires_minutes} min"
 
 
 def _format_step(step: Step) -> str:
     if isinstance(step, CheckStep) and step.check.use:
-        return f"{step.name} (the check {step.check.use})"
-    type_labels = {CheckStep: "a check", HumanStep: "done by people", GateStep: "people approve"}
+        return f"{step.name} (check: {step.check.use})"
+    type_labels = {CheckStep: "HTTP check", HumanStep: "manual step", GateStep: "approval gate"}
     kind = step.use if isinstance(step, ActionStep) else type_labels[type(step)]
     return f"{step.name} ({kind})"
 
@@ -212,14 +208,14 @@ MAX_VALUE_LENGTH = 80
 
 
 def format_change(label: str, old: Any, new: Any) -> str:
-    """Return “label: it was …, now ….”. An absent value is shown as “nothing”."""
-    return f"{label}: it was {format_value(old)}, now {format_value(new)}."
+    """Return “<label> changed from <old> to <new>.”. An absent value is shown as “none”."""
+    return f"{label} changed from {format_value(old)} to {format_value(new)}."
 
 
 def format_value(value: Any) -> str:
     """Format a value for use in a sentence, truncating it if necessary."""
     if value is None or value in ("", [], {}):
-        return "nothing"
+        return "none"
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     text = " ".join(text.split())
     return text if len(text) <= MAX_VALUE_LENGTH else f"{text[: MAX_VALUE_LENGTH - 1]}…"

@@ -69,7 +69,7 @@ class FieldReader:
         node = self.nodes.get(name)
         if node is None or node.value is None:
             if required and self.is_mapping:
-                self.context.report(node or self.node, f"{self.subject} needs “{name}”.")
+                self.context.report(node or self.node, f"{self.subject} requires “{name}”.")
             return None
         return node
 
@@ -95,8 +95,12 @@ class FieldReader:
         unit = name.rpartition("_")[2]
         value = _parse_integer(node.value, unit)
         if value is None or not minimum <= value <= maximum:
-            unit_hint = f" of {unit}, or a length like 15m or 1h30, of" if unit in DURATION_UNITS else ""
-            self.context.report(node, f"“{name}” must be a whole number{unit_hint} from {minimum} to {maximum}.")
+            unit_hint = (
+                f" Values are in {unit}; durations such as 15m or 1h30 are also accepted."
+                if unit in DURATION_UNITS
+                else ""
+            )
+            self.context.report(node, f"“{name}” must be an integer between {minimum} and {maximum}.{unit_hint}")
             return None
         return value
 
@@ -147,7 +151,7 @@ class FieldReader:
             if isinstance(node.value, str) and node.value in members:
                 selected.append(members[node.value])
             else:
-                self.context.report(node, f"“{name}” may hold: {', '.join(members)}.")
+                self.context.report(node, f"Each entry in “{name}” must be one of: {', '.join(members)}.")
         return tuple(dict.fromkeys(selected))
 
     def read_list(self, name: str, *, required: bool = False) -> list[Node]:
@@ -159,7 +163,7 @@ class FieldReader:
             self.context.report(node, f"“{name}” must be a list.")
             return []
         if len(node.value) > MAX_ENTRIES:
-            self.context.report(node, f"“{name}” has {len(node.value)} entries; {MAX_ENTRIES} are allowed.")
+            self.context.report(node, f"“{name}” has {len(node.value)} entries; the maximum is {MAX_ENTRIES}.")
             return []
         return node.value
 
@@ -179,21 +183,17 @@ class FieldReader:
             if name not in known_names:
                 close_matches = get_close_matches(name[:60], known_names, 1)
                 hint = f" Did you mean “{close_matches[0]}”?" if close_matches else ""
-                message = f"{self.subject} has no field “{name[:60]}”.{hint}"
+                message = f"{self.subject} has an unknown field “{name[:60]}”.{hint}"
                 self.context.problems.append(Problem(message, node.path, node.key_line, None))
 
 
 def _parse_integer(value: Any, unit: str) -> int | None:
     """Return an integer, quoted integer or duration string as an int, otherwise None."""
     if isinstance(value, str):
+        if unit not in DURATION_UNITS:
+            return int(value) if INTEGER_RE.fullmatch(value) else None
         try:
-            return (
-                parse_duration(unit, value)
-                if unit in DURATION_UNITS
-                else int(value)
-                if INTEGER_RE.fullmatch(value)
-                else None
-            )
+            return parse_duration(unit, value)
         except ParseError:
             return None
     return value if isinstance(value, int) and not isinstance(value, bool) else None
@@ -203,15 +203,15 @@ def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int,
     """Return a node's string. Reports a problem if it is not a string, is empty or is too long."""
     if isinstance(node.value, (list, dict, bool, float)) or node.value is None:
         hint = " Put the number in quotes." if isinstance(node.value, float) else ""
-        context.report(node, f"“{name}” must be a text.{hint}")
+        context.report(node, f"“{name}” must be a string.{hint}")
         return ""
     text = node.raw_text or str(node.value)
     if not text.strip():
         context.report(node, f"“{name}” must not be empty.")
     if max_length <= MAX_NAME_LENGTH and "\n" in text:
-        context.report(node, f"“{name}” must be one line.")
+        context.report(node, f"“{name}” must be a single line.")
     if len(text) > max_length:
-        context.report(node, f"“{name}” has {len(text)} characters; {max_length} are allowed.")
+        context.report(node, f"“{name}” has {len(text)} characters; the maximum is {max_length}.")
     if template:
         context.check_template(node)
     return text
@@ -221,6 +221,8 @@ def parse_slug(node: Node, context: ParseContext, name: str) -> str:
     """Return a node's slug. Reports a problem and returns "" if it is invalid."""
     text = str(node.value) if isinstance(node.value, (str, int)) and not isinstance(node.value, bool) else ""
     if len(text) > 60 or not SLUG_RE.fullmatch(text):
-        context.report(node, f"“{name}” must be small letters, digits, “-” and “_”, at most 60 characters.")
+        context.report(
+            node, f"“{name}” must be at most 60 characters and contain only lowercase letters, digits, “-” and “_”."
+        )
         return ""
     return text

@@ -38,7 +38,7 @@ def resolve_inputs(definition: Definition, submitted: Mapping[str, Any]) -> dict
     """
     declared = {declaration.name: declaration for declaration in definition.inputs}
     problems = [
-        Problem("The playbook does not ask for this.", f"inputs.{str(name)[:60]}")
+        Problem("This input is not defined in the playbook.", f"inputs.{str(name)[:60]}")
         for name in submitted
         if name not in declared
     ]
@@ -74,14 +74,14 @@ def _resolve_value(declaration: Input, raw_value: Any) -> tuple[str | list[str],
     if raw_value is None or (raw_value == "" and declaration.kind is InputKind.CHOICE):
         raw_value = declaration.default
     if raw_value is None or raw_value in ("", [], ()):
-        return ([] if is_list else ""), (f"{declaration.title} is needed." if declaration.required else "")
+        return ([] if is_list else ""), (f"{declaration.title} is required." if declaration.required else "")
     if is_list:
         return _validate_list(raw_value)
     raw_value = _coerce_to_text(declaration.kind, raw_value)
     if not isinstance(raw_value, str):
-        return "", "This must be a text."
+        return "", "The value must be a string."
     if declaration.kind is InputKind.CHOICE and raw_value not in declaration.choices:
-        return "", f"This must be one of: {', '.join(declaration.choices)}."
+        return "", f"The value must be one of: {', '.join(declaration.choices)}."
     return (
         _normalise_typed_value(declaration.kind, raw_value.strip())
         if declaration.kind in TYPED_KINDS
@@ -101,33 +101,34 @@ def _coerce_to_text(kind: InputKind, raw_value: Any) -> Any:
 def _normalise_typed_value(kind: InputKind, text: str) -> tuple[str, str]:
     """Return the canonical string for a number, UTC time or yes/no value, and an error message if invalid."""
     if kind is InputKind.YES_NO:
-        return text.lower(), "" if text.lower() in ("yes", "no") else "This must be yes or no."
+        return text.lower(), "" if text.lower() in ("yes", "no") else "Enter yes or no."
     if kind is InputKind.NUMBER:
+        # Users paste “#123” or a pull request URL into numeric inputs.
         if reference := PULL_REQUEST_REFERENCE_RE.fullmatch(text):
             return reference[1], ""
         if DECIMAL_COMMA_RE.fullmatch(text):
             text = text.replace(",", ".")
-        return text, "" if NUMBER_RE.fullmatch(text) else "This must be a number, for example 12.5."
+        return text, "" if NUMBER_RE.fullmatch(text) else "Enter a number, for example 12.5."
     try:
         timestamp = parse_timestamp(text)
         timestamp = timestamp.replace(tzinfo=timestamp.tzinfo or timezone.get_current_timezone()).astimezone(UTC)
     except ParseError as error:
         return text, str(error)
     except OverflowError:
-        return text, "This must be a time like 2026-01-31T14:05:00Z."
+        return text, "Enter a valid timestamp, for example 2026-01-31T14:05:00Z."
     return timestamp.isoformat().replace("+00:00", "Z"), ""
 
 
 def _validate_list(raw_value: Any) -> tuple[list[str], str]:
     if not isinstance(raw_value, (list, tuple)) or not all(isinstance(item, str) for item in raw_value):
-        return [], "This must be a list of texts."
+        return [], "The value must be a list of strings."
     if len(raw_value) > MAX_LIST_ENTRIES:
-        return [], f"This list has {len(raw_value)} entries; {MAX_LIST_ENTRIES} are allowed."
+        return [], f"The list has {len(raw_value)} entries; the maximum is {MAX_LIST_ENTRIES}."
     return list(raw_value), next(filter(None, map(_get_text_error, raw_value)), "")
 
 
 def _get_text_error(text: str) -> str:
     if len(text) > MAX_TEXT_LENGTH:
-        return f"This has {len(text)} characters; {MAX_TEXT_LENGTH} are allowed."
+        return f"The value has {len(text)} characters; the maximum is {MAX_TEXT_LENGTH}."
     reason = get_scalar_error(text)
-    return f"This {reason}." if reason else ""
+    return f"The value {reason}." if reason else ""

@@ -29,11 +29,11 @@ def parse_step_rule(fields: FieldReader) -> Approvals | None:
     node = fields.get("approvals")
     if node is None:
         return None
-    rule_fields = FieldReader(node, fields.context, "The “approvals” of a step")
+    rule_fields = FieldReader(node, fields.context, "Step “approvals”")
     rule = _parse_rule(rule_fields, Approvals())
     rule_fields.finish()
     if rule_fields.is_mapping and rule.needs_no_approval:
-        fields.context.report(node, "The “approvals” of a step must name somebody: all_of or any_of with roles.")
+        fields.context.report(node, "Step “approvals” must list at least one role in “all_of” or “any_of”.")
     return rule
 
 
@@ -42,15 +42,19 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
     all_of, any_of = fields.read_slugs("all_of"), fields.read_slugs("any_of")
     needed = fields.read_integer("needed", 1, 20)
     if (all_of_node := fields.nodes.get("all_of")) is not None and all_of_node.value is None:
-        fields.context.report(all_of_node, "“all_of” is empty. If really nobody must approve, write all_of: [].")
+        fields.context.report(all_of_node, "“all_of” has no value. To require no approval, use all_of: [].")
     if "all_of" in fields.nodes and "any_of" in fields.nodes:
-        fields.context.report(fields.node, "Write “all_of” or “any_of”, not both.")
+        fields.context.report(fields.node, "Specify either “all_of” or “any_of”, not both.")
     if needed is not None and "any_of" not in fields.nodes:
-        fields.context.report(fields.node, "“needed” belongs to “any_of”.")
+        fields.context.report(fields.node, "“needed” can only be used with “any_of”.")
     if "any_of" in fields.nodes and not any_of:
-        fields.context.report(fields.node, "“any_of” needs at least one role; for no votes at all write all_of: [].")
+        fields.context.report(
+            fields.node, "“any_of” must list at least one role. To require no approval, use all_of: []."
+        )
     if needed is not None and any_of and needed > len(any_of):
-        fields.context.report(fields.node, f"“needed” is {needed}, but only {len(any_of)} roles may vote.")
+        fields.context.report(
+            fields.node, f"“needed” is {needed}, which exceeds the number of roles in “any_of” ({len(any_of)})."
+        )
     rule = replace(
         defaults,
         due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
@@ -74,13 +78,13 @@ def _parse_escalation_policy(fields: FieldReader) -> tuple[EscalationLevel, ...]
 
 
 def _parse_escalation_level(node: Node, context: ParseContext) -> EscalationLevel:
-    fields = FieldReader(node, context, "A rung of the “ladder”")
+    fields = FieldReader(node, context, "An escalation level")
     level = EscalationLevel(
         minutes=fields.read_integer("minutes", 1, MAX_WAIT_MINUTES) or 0, roles=fields.read_slugs("roles")
     )
     fields.finish()
     if fields.is_mapping and not (level.minutes and level.roles):
-        context.report(node, "A rung of the “ladder” needs “minutes” and “roles”.")
+        context.report(node, "Each escalation level in “ladder” requires “minutes” and “roles”.")
     return level
 
 
@@ -90,6 +94,7 @@ def _parse_severity_overrides(fields: FieldReader, rule: Approvals) -> dict[str,
         return {}
     severity_fields = FieldReader(node, fields.context, "“by_severity”")
     nodes_by_code = {normalise_severity(name) or name: child for name, child in severity_fields.nodes.items()}
+    # If two keys normalise to the same severity, keep the original keys so that neither is dropped silently.
     severity_fields.nodes = nodes_by_code if len(nodes_by_code) == len(severity_fields.nodes) else severity_fields.nodes
     overrides: dict[str, Approvals] = {}
     for severity in SEVERITIES:

@@ -32,7 +32,7 @@ def _parse_link(node: Node, context: ParseContext) -> Link:
     )
     fields.finish()
     if link.url and link.playbook:
-        context.report(node, "A link leads to a “url” or to a “playbook”, not to both.")
+        context.report(node, "A link can have either “url” or “playbook”, not both.")
     return link
 
 
@@ -40,7 +40,7 @@ def parse_url(fields: FieldReader, name: str) -> str:
     """Return an absolute http(s) URL, or an empty string if absent."""
     url = fields.read_text(name, max_length=2_000)
     if url and not is_http_url(url):
-        fields.context.report(fields.nodes[name], f"“{name}” must be a whole address that begins with https://.")
+        fields.context.report(fields.nodes[name], f"“{name}” must be an absolute URL starting with https://.")
     return url
 
 
@@ -60,7 +60,7 @@ def _parse_contact(node: Node, context: ParseContext) -> Contact:
     )
     fields.finish()
     if contact.email and not EMAIL_RE.fullmatch(contact.email):
-        context.report(fields.nodes["email"], "“email” must be one address, for example ops@example.com.")
+        context.report(fields.nodes["email"], "“email” must be a single email address, for example ops@example.com.")
     return contact
 
 
@@ -69,7 +69,7 @@ def parse_language(fields: FieldReader) -> str:
     primary, separator, subtags = fields.read_text("language").replace("_", "-").partition("-")
     language = f"{primary.lower()}{separator}{subtags}"
     if language and not LANGUAGE_TAG_RE.fullmatch(language):
-        fields.context.report(fields.nodes["language"], "“language” must be a code like en or en-AU.")
+        fields.context.report(fields.nodes["language"], "“language” must be a language code, such as en or en-AU.")
     return language
 
 
@@ -128,7 +128,7 @@ def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
     if trigger.use and not USE_RE.fullmatch(trigger.use):
         context.report(fields.nodes["use"], "“use” must be <connection role>.<check>, for example errors.error_rate.")
     if not trigger.text and not trigger.signal and fields.is_mapping:
-        context.report(node, "A trigger needs “text” or “signal”.")
+        context.report(node, "A trigger requires “text” or “signal”.")
     return trigger
 
 
@@ -157,7 +157,7 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
     for name in ("above_percent", "up_to_percent"):
         percent = getattr(rule, name)
         if percent is not None and not 0 <= percent <= 100:
-            context.report(fields.nodes[name], f"“{name}” is a share of the users, from 0 to 100.")
+            context.report(fields.nodes[name], f"“{name}” must be a percentage between 0 and 100.")
     if None not in (rule.above_percent, rule.up_to_percent) and (rule.above_percent or 0) >= (rule.up_to_percent or 0):
-        context.report(node, "“above_percent” must be less than “up_to_percent”, or no share ever fits.")
+        context.report(node, "“above_percent” must be less than “up_to_percent”.")
     return rule

@@ -25,7 +25,9 @@ def parse_inputs(fields: FieldReader) -> tuple[Input, ...]:
     if node is None:
         return ()
     if not isinstance(node.value, dict) or len(node.value) > 50:
-        fields.context.report(node, "“inputs” must be a mapping of at most 50 names to what is asked.")
+        fields.context.report(
+            node, "“inputs” must be a mapping of names to input definitions, with at most 50 entries."
+        )
         return ()
     return tuple(_parse_input(name, child, fields.context) for name, child in node.value.items())
 
@@ -33,7 +35,10 @@ def parse_inputs(fields: FieldReader) -> tuple[Input, ...]:
 def _parse_input(name: str, node: Node, context: ParseContext) -> Input:
     fields = FieldReader(node, context, f"Input “{name[:40]}”")
     if not INPUT_NAME_RE.fullmatch(name):
-        context.report(node, "An input's name must be small letters, digits and underscores, at most 40 characters.")
+        context.report(
+            node,
+            "Input names must be at most 40 characters and contain only lowercase letters, digits and underscores.",
+        )
     kind = fields.read_choice("kind", InputKind, InputKind.TEXT)
     choices = fields.read_texts("choices", max_length=200)
     declaration = Input(
@@ -45,7 +50,7 @@ def _parse_input(name: str, node: Node, context: ParseContext) -> Input:
         choices=tuple(dict.fromkeys(choices)),
     )
     if (kind is InputKind.CHOICE) != bool(choices):
-        context.report(node, "“choices” must be given for kind choice, and only for it.")
+        context.report(node, "“choices” is required when “kind” is choice, and is not allowed otherwise.")
     fields.finish()
     return declaration
 
@@ -68,7 +73,7 @@ def parse_messages(fields: FieldReader) -> tuple[Message, ...]:
     for node in fields.read_list("messages"):
         message = _parse_message(node, fields.context)
         if message.name in by_name and message.name:
-            fields.context.report(node, f"There is already a message called “{message.name}”.")
+            fields.context.report(node, f"Duplicate message name “{message.name}”.")
         by_name[message.name] = message
     return tuple(by_name.values())
 
@@ -116,7 +121,7 @@ def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) 
     text = fields.read_text("text", required=True, max_length=MAX_ITEM_LENGTH)
     explicit_id = fields.read_slug("id")
     if explicit_id in used_ids:
-        context.report(node, f"There is already an item with the id “{explicit_id}”.")
+        context.report(node, f"Duplicate item id “{explicit_id}”.")
     item = ChecklistItem(
         id=_reserve_unique_id(explicit_id or derive_slug(text), used_ids),
         text=text,
@@ -127,7 +132,7 @@ def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) 
     )
     fields.finish()
     if item.due_minutes and item.due_business_days:
-        context.report(node, "Write “due_minutes” or “due_business_days”, not both.")
+        context.report(node, "Specify either “due_minutes” or “due_business_days”, not both.")
     return item
 
 
@@ -169,11 +174,11 @@ def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage
     )
     fields.finish()
     if fields.is_mapping and "until_minutes" not in fields.nodes:
-        context.report(node, "A stage needs “until_minutes”, counted from the end of the run.")
+        context.report(node, "A stage requires “until_minutes”, measured from the end of the run.")
     elif until_minutes is not None and until_minutes <= from_minutes:
-        context.report(node, "A stage ends after it begins: “until_minutes” must be more than “from_minutes”.")
+        context.report(node, "“until_minutes” must be greater than “from_minutes”.")
     if fields.is_mapping and not stage.checks and not stage.items:
-        context.report(node, "A stage needs “checks”, which the portal asks, or “items”, which people tick.")
+        context.report(node, "A stage requires “checks” (automated) or “items” (manual).")
     return stage
 
 
@@ -181,5 +186,5 @@ def _parse_stage_check(node: Node, position: int, context: ParseContext) -> Chec
     parsed_step = parse_step(node, position, context)
     if isinstance(parsed_step, CheckStep):
         return parsed_step
-    context.report(node, "A stage only looks: each of its checks has a “name” and a “check”.")
+    context.report(node, "Stages are read-only. Each entry in “checks” must have a “name” and a “check”.")
     return None

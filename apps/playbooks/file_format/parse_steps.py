@@ -38,7 +38,7 @@ def parse_step_list(fields: FieldReader) -> tuple[Step, ...]:
     nodes = fields.read_list("steps", required=True)
     steps_node = fields.nodes.get("steps")
     if steps_node is not None and steps_node.value == []:
-        fields.context.report(steps_node, "A playbook needs at least one step.")
+        fields.context.report(steps_node, "A playbook must have at least one step.")
     return tuple(parse_step(node, position, fields.context) for position, node in enumerate(nodes, start=1))
 
 
@@ -51,7 +51,7 @@ def _parse_loss(node: Node, context: ParseContext) -> Loss:
     if not isinstance(node.value, dict):
         text = parse_text(node, context, "losses", max_length=MAX_TEXT_LENGTH, template=True)
         return Loss(name=derive_slug(text), text=text)
-    fields = FieldReader(node, context, "A loss")
+    fields = FieldReader(node, context, "A data loss entry")
     text = fields.read_text("text", required=True, max_length=MAX_TEXT_LENGTH, template=True)
     loss = Loss(name=fields.read_slug("name") or derive_slug(text), text=text)
     fields.finish()
@@ -69,15 +69,12 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     kinds = [kind for kind in STEP_KINDS if kind in fields.nodes]
     is_gate = not kinds and fields.nodes.get("approvals") is not None
     if fields.is_mapping and len(kinds) != 1 and not is_gate:
-        message = f"Step {position} needs exactly one of “use”, “check” or “human”, or “approvals” alone."
+        message = f"Step {position} must have exactly one of “use”, “check” or “human”, or only “approvals”."
         context.report(node, message)
-    parse_kind = (
-        {"use": _parse_action_step, "check": _parse_check_step, "human": _parse_manual_step}[kinds[0]]
-        if kinds
-        else _parse_gate_step
-        if is_gate
-        else _parse_manual_step
-    )
+    if kinds:
+        parse_kind = {"use": _parse_action_step, "check": _parse_check_step, "human": _parse_manual_step}[kinds[0]]
+    else:
+        parse_kind = _parse_gate_step if is_gate else _parse_manual_step
     step = parse_kind(fields, _parse_common_fields(fields, kinds))
     fields.finish(also_allowed=(*STEP_KINDS, "with") if len(kinds) != 1 and not is_gate else ())
     return step
@@ -136,7 +133,7 @@ def _parse_use(fields: FieldReader, expected_format: str) -> tuple[str, str]:
         fields.context.report(use, f"“use” must be {expected_format}.")
     elif use is not None and match is not None and match[1] not in CONNECTION_ROLES:
         known_roles = ", ".join(CONNECTION_ROLES)
-        fields.context.report(use, f"“{match[1]}” is not a connection role. Known are: {known_roles}.")
+        fields.context.report(use, f"Unknown connection role “{match[1]}”. Expected one of: {known_roles}.")
     return (match[1], match[2]) if match else ("", "")
 
 
@@ -160,7 +157,7 @@ def _parse_check(node: Node, context: ParseContext) -> Check:
     check = replace(base_check, within_seconds=within_seconds, holds_minutes=holds_minutes)
     fields.finish()
     if fields.is_mapping and sum(target_field in fields.nodes for target_field in CHECK_TARGET_FIELDS) != 1:
-        context.report(node, "A check needs exactly one of “path” or “url” (an address) or “use” (a provider's check).")
+        context.report(node, "A check must have exactly one of “path”, “url” or “use” (a provider check).")
     return check
 
 
@@ -189,14 +186,16 @@ def _parse_path(fields: FieldReader) -> str:
         or "\\" in path
         or any(character.isspace() for character in path)
     ):
-        fields.context.report(fields.nodes["path"], "“path” must begin with one / and hold no spaces.")
+        fields.context.report(
+            fields.nodes["path"], "“path” must start with a single / and must not contain spaces or backslashes."
+        )
     return path
 
 
 def _parse_url(fields: FieldReader) -> str:
     url = fields.read_text("url", max_length=2_000, template=True)
     if url and not is_http_url(url):
-        message = "“url” must be a whole address that begins with https:// or http://, without a password."
+        message = "“url” must be an absolute https:// or http:// URL without credentials."
         fields.context.report(fields.nodes["url"], message)
     return url
 
@@ -214,7 +213,7 @@ def is_http_url(url: str) -> bool:
 def _parse_method(fields: FieldReader) -> str:
     method = fields.read_text("method")
     if method and method not in ("GET", "HEAD"):
-        fields.context.report(fields.nodes["method"], "A check only looks: “method” must be GET or HEAD.")
+        fields.context.report(fields.nodes["method"], "“method” must be GET or HEAD. Checks are read-only.")
     return method or "GET"
 
 
@@ -223,11 +222,11 @@ def _parse_expected_headers(fields: FieldReader) -> dict[str, str]:
     if node is None:
         return {}
     if not isinstance(node.value, dict) or len(node.value) > MAX_PARAMETERS:
-        fields.context.report(node, "“header” must be a mapping of header names to the values they must have.")
+        fields.context.report(node, "“header” must be a mapping of header names to expected values.")
         return {}
     for name, child in node.value.items():
         if not HEADER_NAME_RE.fullmatch(name):
-            fields.context.report(child, f"“{name[:60]}” is not a header name.")
+            fields.context.report(child, f"Invalid header name “{name[:60]}”.")
     return {
         name: parse_text(child, fields.context, name, max_length=2_000, template=True)
         for name, child in node.value.items()
@@ -239,7 +238,7 @@ def _parse_expected_json(fields: FieldReader) -> dict[str, Any] | None:
     if node is None:
         return None
     if not isinstance(node.value, dict):
-        fields.context.report(node, "“json” must be a mapping of members the answer must contain.")
+        fields.context.report(node, "“json” must be a mapping of fields expected in the response.")
         return None
     fields.context.check_template(node)
     return dict(node.to_python())

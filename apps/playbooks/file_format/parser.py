@@ -47,7 +47,7 @@ def parse_json_text(text: str | bytes) -> Definition:
         raise
     except (ValueError, RecursionError) as error:  # JSON and Unicode decode errors are ValueErrors
         line, column = getattr(error, "lineno", None), getattr(error, "colno", None)
-        raise InvalidPlaybookError([Problem("This is not readable as JSON.", "", line, column)]) from error
+        raise InvalidPlaybookError([Problem("Invalid JSON.", "", line, column)]) from error
     return parse_json(document)
 
 
@@ -55,7 +55,7 @@ def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping: dict[str, Any] = {}
     for name, value in pairs:
         if name in mapping:
-            raise InvalidPlaybookError([Problem(f"“{name[:60]}” is written twice in one object.")])
+            raise InvalidPlaybookError([Problem(f"Duplicate key “{name[:60]}”.")])
         mapping[name] = value
     return mapping
 
@@ -109,7 +109,7 @@ def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
 def _validate_version(fields: FieldReader) -> None:
     node = fields.get("version", required=True)
     if node is not None and (isinstance(node.value, bool) or node.value not in (1, "1")):
-        fields.context.report(node, "“version” must be 1; other versions are not known yet.")
+        fields.context.report(node, "Unsupported version: “version” must be 1.")
 
 
 def _parse_summary(fields: FieldReader) -> str:
@@ -117,7 +117,7 @@ def _parse_summary(fields: FieldReader) -> str:
     summary = fields.read_text("summary", max_length=MAX_TEXT_LENGTH)
     description = fields.get("description")
     if description is not None and summary:
-        fields.context.report(description, "Write “summary” or “description”, not both: they mean the same.")
+        fields.context.report(description, "Specify either “summary” or its alias “description”, not both.")
     elif description is not None:
         summary = parse_text(description, fields.context, "description", max_length=MAX_TEXT_LENGTH)
     return summary

@@ -150,6 +150,7 @@ def _serialize_approvals(definition: Definition) -> Document:
 
 
 def _serialize_rule(rule: Approvals, defaults: Approvals) -> Document:
+    """Serialize only the parts of `rule` that differ from `defaults`."""
     fields: Document = {}
     if (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed):
         fields = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}

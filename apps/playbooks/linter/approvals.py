@@ -58,7 +58,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
     """Warn if the playbook needs no approval, or a severity skips approval without notifying anyone."""
     if definition.approvals.needs_no_approval:
         message = "Nobody has to approve before this starts."
-        yield warning("nobody_agrees", "approvals", message, "Name roles under approvals, unless this is meant.")
+        yield warning("nobody_agrees", "approvals", message, "Add roles under approvals, unless this is intentional.")
         return
     unapproved_severities = [
         severity
@@ -71,7 +71,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
             "nobody_agrees",
             f"approvals.by_severity.{unapproved_severities[0]}",
             message,
-            "Name under told_after who hears of it.",
+            "Add the roles to notify under told_after.",
         )
 
 
@@ -84,7 +84,7 @@ def check_roles_exist(definition: Definition, catalogue: Catalogue) -> Iterator[
             message = (
                 f"There is no role “{role}” here, so nobody could {purpose}{' in it' if purpose == 'approve' else ''}."
             )
-            yield warning("unknown_role", path, message, "Correct it, or add the role.")
+            yield warning("unknown_role", path, message, "Correct the role slug or create the role.")
 
 
 def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -101,11 +101,14 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         if unfilled_slots := find_unfillable_slots(candidates):
             role_list = join_names([f"“{role}”" for role in slot_roles[unfilled_slots[0]]], "or")
             message = f"Nobody is left who could approve as {role_list}."
-            finding = warning("nobody_holds", path, message, "Give the role to somebody who can sign in.")
+            finding = warning("nobody_holds", path, message, "Assign the role to an active user.")
         elif _depends_on_proposer(holders, candidates):
             message = "The incident lead usually proposes this, and then nobody is left who could approve."
             finding = warning(
-                "only_the_requester", path, message, "Let another role approve, or give it to a second person."
+                "only_the_requester",
+                path,
+                message,
+                "Allow another role to approve, or assign the role to a second user.",
             )
         else:
             continue
@@ -136,7 +139,9 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
                     f"{role_list} must approve this, but may not {PERMISSION_LABELS[required_permission]}, "
                     "so it could never start there."
                 )
-                yield warning("may_not_approve", path, message, "Name a role that may, or give this one the right.")
+                yield warning(
+                    "may_not_approve", path, message, "Use a role that has this permission, or grant it to this role."
+                )
                 break
 
 
@@ -165,7 +170,10 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
             if known_roles and not _get_role_holders(holders, known_roles):
                 role_list = join_names([f"“{role}”" for role in known_roles], "or")
                 yield warning(
-                    "nobody_holds", path, f"Nobody {purpose}: {role_list} is held by nobody.", "Give somebody the role."
+                    "nobody_holds",
+                    path,
+                    f"Nobody {purpose}: {role_list} is held by nobody.",
+                    "Assign the role to a user.",
                 )
 
 
@@ -178,26 +186,30 @@ def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> It
     vacant_roles = [role for role in roles if not holders[role]]
     if vacant_roles:
         role_list = join_names([f"“{role}”" for role in vacant_roles], "and")
-        yield warning("nobody_holds", "reviewers", f"Nobody can review this as {role_list}.", "Give somebody the role.")
+        yield warning(
+            "nobody_holds", "reviewers", f"Nobody can review this as {role_list}.", "Assign the role to a user."
+        )
     elif find_unfillable_slots([_get_role_holders(holders, [role]) for role in roles]):
         message = f"The {len(roles)} reviewers are fewer people than roles."
-        yield warning("same_reviewer", "reviewers", message, "Name a role that somebody else holds.")
+        yield warning("same_reviewer", "reviewers", message, "Use a role that is held by a different user.")
 
 
 def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if an approval request expires before votes are due or before its last escalation level."""
+    """Warn if an approval request expires before approvals are due or before its last escalation level."""
     for path, rule in iter_approval_rules(definition):
         if rule.due_minutes is not None and rule.due_minutes >= rule.expires_minutes:
             due, expiry = rule.due_minutes, rule.expires_minutes
             message = f"Votes are due after {due} min, but the request expires after {expiry} min."
-            yield warning("due_after_expiry", path, message, "Make expires_minutes the longer one.")
+            yield warning("due_after_expiry", path, message, "Set expires_minutes higher than due_minutes.")
         elif rule.ladder and rule.ladder[-1].minutes >= rule.expires_minutes:
             last_level = rule.ladder[-1]
             message = (
                 f"After {last_level.minutes} min others are called, "
                 f"but the request expires after {rule.expires_minutes}."
             )
-            yield warning("due_after_expiry", f"{path}.ladder", message, "Make expires_minutes the longer one.")
+            yield warning(
+                "due_after_expiry", f"{path}.ladder", message, "Increase expires_minutes, or escalate earlier."
+            )
 
 
 def get_unapproved_severities(definition: Definition) -> tuple[str, ...]:

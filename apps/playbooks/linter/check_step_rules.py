@@ -33,9 +33,11 @@ def check_provider_checks_exist(definition: Definition, catalogue: Catalogue) ->
             continue
         role_checks = sorted(known_use for known_use in known_uses if known_use.startswith(f"{role}."))
         advice = (
-            f"Known for {role}: {', '.join(role_checks)}." if role_checks else f"No provider of {role} answers checks."
+            f"Available {role} checks: {', '.join(role_checks)}."
+            if role_checks
+            else f"No {role} provider supports checks."
         )
-        message = f"{subject} asks {use}, which no provider answers."
+        message = f"{subject} uses unknown check {use}."
         yield error("unknown_check", path, message, advice)
 
 
@@ -46,10 +48,10 @@ def check_provider_parameters(definition: Definition, catalogue: Catalogue) -> I
         reasons = [_get_parameter_error(check, provider_check) for provider_check in provider_checks]
         if provider_checks and all(reasons):
             accepted_names = (
-                ", ".join(parameter.name for parameter in provider_checks[0].check.list_parameters()) or "nothing"
+                ", ".join(parameter.name for parameter in provider_checks[0].check.list_parameters()) or "none"
             )
-            message = f"{subject} cannot be asked: {reasons[0]}"
-            yield error("wrong_check", path, message, f"{check.use} takes: {accepted_names}.")
+            message = f"{subject} has invalid parameters: {reasons[0]}"
+            yield error("wrong_check", path, message, f"Parameters of {check.use}: {accepted_names}.")
 
 
 def check_row_count_position(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -64,11 +66,11 @@ def check_row_count_position(definition: Definition, catalogue: Catalogue) -> It
         if check.use not in row_count_uses:
             continue
         if not path.startswith("steps"):
-            message = f"{subject} compares rows with those from before the run, which a time after it does not know."
-            yield error("wrong_check", path, message, "Make it a step of the run.")
-        elif not change_indexes or int(path[6:-1]) < change_indexes[0]:
-            message = f"{subject} compares rows before anything has changed."
-            yield error("wrong_check", path, message, "Put it behind the steps that change something.")
+            message = f"{subject} compares row counts with a baseline that is not available after the run."
+            yield error("wrong_check", path, message, "Move this check to the steps of the run.")
+        elif not change_indexes or int(path.removeprefix("steps[").removesuffix("]")) < change_indexes[0]:
+            message = f"{subject} compares row counts before any change is made."
+            yield error("wrong_check", path, message, "Move this check after the steps that make changes.")
 
 
 def check_urls_allowed(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -80,12 +82,12 @@ def check_urls_allowed(definition: Definition, catalogue: Catalogue) -> Iterator
         try:
             egress_policy.validate_url(check.url, policy, public_ports=PUBLIC_PORTS)
         except egress_policy.AddressNotAllowedError as exc:
-            message = f"{subject} cannot be asked. {exc}"
-            yield error("address_not_allowed", path, message, "Give a public https address.")
+            message = f"{subject} uses a URL that is not allowed. {exc}"
+            yield error("address_not_allowed", path, message, "Use a public HTTPS URL.")
 
 
 def _refuse_dns_lookup(host: str, seconds: float) -> Sequence[egress_policy.IPAddress]:
-    raise egress_policy.UnknownHostError(f"{host} is looked up when it is asked.")
+    raise egress_policy.UnknownHostError(f"{host} is resolved at run time.")
 
 
 def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import Catalogue
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step
+from apps.playbooks.definition.playbook import SEVERITIES, ActionStep, CheckStep, Definition, HumanStep, Step
 from apps.playbooks.definition.vocabulary import PlaybookKind
 from apps.playbooks.linter.approvals import get_unapproved_severities
 from apps.playbooks.linter.findings import Finding, warning
@@ -27,7 +27,7 @@ def is_destructive(step: Step, catalogue: Catalogue) -> bool:
     if isinstance(step, HumanStep):
         return step.risk is Risk.DESTRUCTIVE
     return isinstance(step, ActionStep) and any(
-        offer.action.risk is Risk.DESTRUCTIVE for offer in catalogue.get_actions(step.use)
+        provider_action.action.risk is Risk.DESTRUCTIVE for provider_action in catalogue.get_actions(step.use)
     )
 
 
@@ -47,12 +47,14 @@ def check_destructive_steps_approved(definition: Definition, catalogue: Catalogu
     unapproved_severities = get_unapproved_severities(definition)
     for index, step in enumerate(definition.steps):
         if unapproved_severities and step.approvals is None and is_destructive(step, catalogue):
-            severity_prefix = "" if len(unapproved_severities) == 4 else f"At {', '.join(unapproved_severities)} "
+            severity_prefix = (
+                "" if len(unapproved_severities) == len(SEVERITIES) else f"At {', '.join(unapproved_severities)} "
+            )
             message = (
                 f"{severity_prefix}{'N' if not severity_prefix else 'n'}obody has to approve, "
                 f"but step {index + 1} cannot be undone."
             )
-            advice = "Name who must approve under the step's own approvals, or for that severity."
+            advice = "Add approvals to this step, or require approval for that severity."
             yield warning("destroys_unasked", f"steps[{index}]", message, advice)
 
 
@@ -61,7 +63,7 @@ def check_backup_before_overwrite(definition: Definition, catalogue: Catalogue) 
     for index, step in enumerate(definition.steps):
         if _needs_backup(step, catalogue):
             message = f"Nothing is saved before step {index + 1}, which cannot be undone."
-            yield warning("no_safety_copy", f"steps[{index}]", message, "Add a step before it that makes a copy.")
+            yield warning("no_safety_copy", f"steps[{index}]", message, "Add a backup step before this step.")
         if _is_backup_step(step):
             return
 
@@ -69,9 +71,17 @@ def check_backup_before_overwrite(definition: Definition, catalogue: Catalogue) 
 def _needs_backup(step: Step, catalogue: Catalogue) -> bool:
     if not isinstance(step, ActionStep):
         return is_data_restore(step, catalogue)
-    offers = [offer for offer in catalogue.get_actions(step.use) if offer.action.risk is Risk.DESTRUCTIVE]
-    lacks_preview = is_data_restore(step, catalogue) and not all(offer.reports_loss for offer in offers)
-    return lacks_preview or any(offer.action.reversibility is Reversibility.NEVER for offer in offers)
+    provider_actions = [
+        provider_action
+        for provider_action in catalogue.get_actions(step.use)
+        if provider_action.action.risk is Risk.DESTRUCTIVE
+    ]
+    lacks_preview = is_data_restore(step, catalogue) and not all(
+        provider_action.reports_loss for provider_action in provider_actions
+    )
+    return lacks_preview or any(
+        provider_action.action.reversibility is Reversibility.NEVER for provider_action in provider_actions
+    )
 
 
 def _is_backup_step(step: Step) -> bool:
@@ -88,11 +98,11 @@ def check_rollback_verified(definition: Definition, catalogue: Catalogue) -> Ite
     for index, step in enumerate(definition.steps):
         moves_traffic = isinstance(step, ActionStep) and (
             step.use == "hosting.rollback"
-            or any(offer.action.serves_traffic for offer in catalogue.get_actions(step.use))
+            or any(provider_action.action.serves_traffic for provider_action in catalogue.get_actions(step.use))
         )
         if (moves_traffic or is_data_restore(step, catalogue)) and last_verification <= index:
             message = f"Nothing checks the service after step {index + 1}."
-            yield warning("not_verified", f"steps[{index}]", message, "Add a check step behind it.")
+            yield warning("not_verified", f"steps[{index}]", message, "Add a check after this step.")
 
 
 def _is_verification_step(step: Step) -> bool:
@@ -112,7 +122,7 @@ def check_no_force_push(definition: Definition, catalogue: Catalogue) -> Iterato
         manual_match = isinstance(step, HumanStep) and FORCE_PUSH_RE.search(step.instructions)
         if is_automated or manual_match:
             message = f"Step {index + 1} rewrites the branch by force and drops its newer commits."
-            advice = "A revert (code.revert_pull_request) takes the change back and keeps what others pushed."
+            advice = "Use code.revert_pull_request to undo the change without losing later commits."
             yield warning("forced_push", f"steps[{index}]", message, advice)
 
 
@@ -126,6 +136,7 @@ def check_no_promote_in_rollback(definition: Definition, catalogue: Catalogue) -
         if is_automated or manual_match:
             message = f"Step {index + 1} promotes a deployment where a rollback is meant."
             advice = (
-                "Use hosting.rollback: it brings the old build back as it was, and new releases wait until you go on."
+                "Use hosting.rollback instead. It restores the previous build unchanged and blocks releases "
+                "until you roll forward."
             )
             yield warning("promoted_back", f"steps[{index}]", message, advice)

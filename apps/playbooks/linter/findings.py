@@ -43,6 +43,7 @@ class Finding:
         """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
         line, column = source_map.locate(self.path)
         step_match = STEP_PATH_RE.match(self.path)
+        # The message is part of the key, so rewording a warning invalidates its stored justifications.
         fingerprint = [self.code, STEP_NUMBER_RE.sub("step", self.message), resolve_path(document, self.path)]
         key = hashlib.sha256(json.dumps(fingerprint, sort_keys=True).encode()).hexdigest()[:16]
         return replace(self, step=int(step_match[1]) + 1 if step_match else None, line=line, column=column, key=key)

@@ -36,7 +36,7 @@ def check_verification_after_restore(definition: Definition, catalogue: Catalogu
         match = RECENT_DATA_RE.search(text)
         if match and not RESTORE_POINT_RE.search(text):
             message = f"After the restore of step {restore_index + 1}, “{match[0]}” may rightly be missing."
-            advice = "Look for what was written before the restore point, and say so."
+            advice = "Check for data written before the restore point, and state that in the text."
             yield warning("looks_past_the_restore", path, message, advice)
 
 
@@ -59,13 +59,15 @@ def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> 
     for path, slug in _iter_playbook_references(definition):
         if slug == definition.slug:
             message = "When this playbook has failed, it sends people to itself."
-            yield warning("leads_nowhere", path, message, "Name the playbook that helps then.")
+            yield warning("leads_nowhere", path, message, "Choose a different fallback playbook.")
         elif playbooks is not None and playbooks.get(slug) is None:
             message = (
                 f"The playbook “{slug}” is "
                 f"{'not offered: nothing of it is in use' if slug in playbooks else 'not here'}."
             )
-            advice = "Publish it first." if slug in playbooks else "Correct the name, or write that playbook."
+            advice = (
+                "Publish that playbook first." if slug in playbooks else "Correct the slug or create that playbook."
+            )
             yield warning("leads_nowhere", path, message, advice)
 
 
@@ -75,7 +77,7 @@ def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> 
     for path, item in iter_checklist_items(definition):
         if item.proven_by and item.proven_by not in step_names:
             message = f"“{item.text}” is said to be proven by “{item.proven_by}”, and no step of the run is called so."
-            yield warning("leads_nowhere", path, message, "Write the name of the step exactly as it stands there.")
+            yield warning("leads_nowhere", path, message, "Use the exact name of an action or check step.")
 
 
 def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -83,7 +85,7 @@ def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterat
     for index, text in enumerate(definition.records):
         if len(text) > MAX_ITEM_LENGTH:
             message = f"This has {len(text)} characters; people will read the first {MAX_ITEM_LENGTH} of them."
-            yield warning("cut_short", f"records[{index}]", message, "Say in a sentence where to write it down.")
+            yield warning("cut_short", f"records[{index}]", message, "Shorten the entry to one sentence.")
 
 
 def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str]]:
@@ -101,4 +103,4 @@ def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str
 def check_review_and_drill_due(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a published playbook is overdue for the review or drill that it declares."""
     for field, sentence in catalogue.context.stale:
-        yield warning("stale", field, sentence, "Read it, and say that it is still right or correct it.")
+        yield warning("stale", field, sentence, "Review the playbook, then confirm or update it.")

@@ -76,7 +76,7 @@ def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterat
     for path, text in iter_message_texts(definition):
         match = NEXT_UPDATE_RE.search(text)
         minutes = int(match[1]) * (60 if match[2].lower() == "h" else 1) if match else None
-        advice = f"Set update_cadence_minutes, and write {CADENCE_PLACEHOLDER} in the text."
+        advice = f"Set update_cadence_minutes and use {CADENCE_PLACEHOLDER} in the text."
         if CADENCE_PLACEHOLDER in text and cadence is None:
             level = ERROR if path.startswith("steps") else WARNING  # planning needs this value
             message = "This says when the next update comes, but the playbook has no update_cadence_minutes."
@@ -86,7 +86,9 @@ def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterat
             yield warning("promise_without_timer", path, message, advice)
         elif minutes is not None and minutes != cadence:
             message = f"This promises an update within {minutes} min, but people are reminded every {cadence} min."
-            yield warning("promise_without_timer", path, message, f"Write {CADENCE_PLACEHOLDER} instead of the number.")
+            yield warning(
+                "promise_without_timer", path, message, f"Use {CADENCE_PLACEHOLDER} instead of a fixed number."
+            )
 
 
 def check_commitments_have_follow_up(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -96,7 +98,7 @@ def check_commitments_have_follow_up(definition: Definition, catalogue: Catalogu
     for path, text in iter_message_texts(definition):
         if match := FOLLOW_UP_COMMITMENT_RE.search(text):
             message = f"“{match[0].strip()}” is nobody's task afterwards."
-            yield warning("promise_without_task", path, message, "Add an item to a checklist that keeps the promise.")
+            yield warning("promise_without_task", path, message, "Add a checklist item for this follow-up.")
 
 
 def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -105,7 +107,7 @@ def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iter
     for path, text in iter_message_texts(definition):
         if loss_reason and (match := NO_DATA_LOSS_RE.search(text)):
             message = f"“{match[0]}” may be untrue: {loss_reason}."
-            yield warning("denies_loss", path, message, "Say what may be missing, and since when.")
+            yield warning("denies_loss", path, message, "State which data may be missing and from what time.")
 
 
 def _get_data_loss_reason(definition: Definition, catalogue: Catalogue) -> str:
@@ -132,7 +134,7 @@ def check_resolution_after_verification(definition: Definition, catalogue: Catal
             and not CONDITIONAL_PREFIX_RE.search(text[: match.start()])
         ):
             message = f"Step {index + 1} says “{match[0]}” before step {check_indexes[-1] + 1} has proven it."
-            yield warning("over_too_early", path, message, "Send it behind the last check.")
+            yield warning("over_too_early", path, message, "Move this step after the last check.")
 
 
 UNRESOLVED_RE = re.compile(r"<[A-Z][A-Z0-9_ -]{1,60}>|\[(?:TBD|TODO|Contact info)\]|\bTBD\b")
@@ -164,8 +166,10 @@ def check_input_defaults(definition: Definition, catalogue: Catalogue) -> Iterat
     """Report input defaults that fail their own validation."""
     for declaration in definition.inputs:
         if reason := get_default_error(declaration):
-            message = f"What is filled in for “{declaration.title}” cannot be used. {reason}"
-            yield error("wrong_default", f"inputs.{declaration.name}.default", message, "Correct it, or leave it out.")
+            message = f"Invalid default value for “{declaration.title}”. {reason}"
+            yield error(
+                "wrong_default", f"inputs.{declaration.name}.default", message, "Correct or remove the default."
+            )
 
 
 def iter_strings(value: object, path: str = "") -> Iterator[tuple[str, str]]:
@@ -196,11 +200,11 @@ def check_unfilled_blanks(definition: Definition, catalogue: Catalogue) -> Itera
     for path, text in iter_readable_texts(definition):
         if match := UNRESOLVED_RE.search(text):
             message = f"“{match[0]}” has not been filled in."
-            yield error("unresolved_placeholder", path, message, "Write what belongs there.")
+            yield error("unresolved_placeholder", path, message, "Replace it with the actual value.")
         elif blanks := dict.fromkeys(blank_match[0] for blank_match in BLANK_RE.finditer(text)):
             blank_list = ", ".join(f"“{blank}”" for blank in blanks)
             message = f"{blank_list} {'looks' if len(blanks) == 1 else 'look'} like something to fill in."
-            advice = "Write what belongs there, or a placeholder in braces, for example {incident.title}."
+            advice = "Enter the actual value, or use a placeholder such as {incident.title}."
             yield warning("looks_unresolved", path, message, advice)
 
 
@@ -209,4 +213,4 @@ def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterato
     for path, text in iter_readable_texts(definition):
         if match := DOUBLE_BRACES_RE.search(text):
             message = f"“{match[0]}” will be read as it stands, with one pair of braces."
-            yield warning("double_braces", path, message, "To have it filled in, write single braces.")
+            yield warning("double_braces", path, message, "Use single braces for a placeholder.")

@@ -56,7 +56,7 @@ def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) ->
             message = (
                 f"Here it counts {_format_threshold(trigger)}; for “{name}” it counts {_format_threshold(conflicting)}."
             )
-            advice = "Agree on one limit, or say by “level” which of them only warns."
+            advice = "Use the same threshold, or set “level” to mark one as a warning."
             yield warning("limits_disagree", f"triggers[{index}]", message, advice)
             break
 
@@ -105,7 +105,7 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
                     f"{context} at {severity}, {_format_approvers(own_rule)} here, "
                     f"and {_format_approvers(peer_rule)} for “{peer.name}”."
                 )
-                advice = "Ask the same people in both, or retire one of them."
+                advice = "Require the same approvers in both playbooks, or retire one."
                 path = (
                     f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
                 )
@@ -124,7 +124,11 @@ def _uses_default_approvals(definition: Definition) -> bool:
 def _get_risky_actions(definition: Definition, catalogue: Catalogue) -> set[str]:
     """Return the playbook's actions that are neither messages nor safe."""
     uses = {step.use for step in definition.steps if isinstance(step, ActionStep) and not step.is_message}
-    return {use for use in uses if any(offer.action.risk is not Risk.SAFE for offer in catalogue.get_actions(use))}
+    return {
+        use
+        for use in uses
+        if any(provider_action.action.risk is not Risk.SAFE for provider_action in catalogue.get_actions(use))
+    }
 
 
 def _find_shared_case(definition: Definition, peer: Definition, severity: str) -> DecisionRule | None:
@@ -162,7 +166,12 @@ def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> It
         peer_cadence = peer.update_cadence_minutes
         if cadence and peer_cadence and cadence != peer_cadence:
             message = f"Updates come every {cadence} min here, and every {peer_cadence} min for “{peer.name}”."
-            yield warning("cadences_disagree", "update_cadence_minutes", message, "Promise the same in both.")
+            yield warning(
+                "cadences_disagree",
+                "update_cadence_minutes",
+                message,
+                "Use the same update interval in both playbooks.",
+            )
             return
 
 
@@ -181,7 +190,9 @@ def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> 
                 message = (
                     f"{task[:1].upper()}{task[1:]} is due within {deadline} here, and within {known_deadline} {source}."
                 )
-                yield warning("deadlines_disagree", path, message, "Agree on one, or say what is different about them.")
+                yield warning(
+                    "deadlines_disagree", path, message, "Use the same deadline, or clarify how the tasks differ."
+                )
 
 
 @lru_cache(maxsize=4096)  # runs for every playbook's items on each keystroke in the editor

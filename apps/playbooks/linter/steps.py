@@ -34,23 +34,27 @@ def check_actions_exist(definition: Definition, catalogue: Catalogue) -> Iterato
         if known_uses and step.use not in known_uses:
             role_actions = sorted(use for use in known_uses if use.startswith(f"{step.role}."))
             advice = (
-                f"Known for {step.role}: {', '.join(role_actions)}."
+                f"Available {step.role} actions: {', '.join(role_actions)}."
                 if role_actions
-                else f"No provider fills the role {step.role}."
+                else f"No provider supports {step.role} actions."
             )
-            message = f"Step {position} uses {step.use}, which no provider has."
+            message = f"Step {position} uses unknown action {step.use}."
             yield error("unknown_action", f"steps[{position - 1}].use", message, advice)
 
 
 def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report steps whose parameters no provider of the action accepts."""
     for position, step in enumerate_actions(definition):
-        offers = catalogue.get_actions(step.use)
-        reasons = [_get_parameter_error(step, offer.action.parameters) for offer in offers]
-        if offers and all(reasons):
-            accepted_names = ", ".join(parameter.name for parameter in offers[0].action.parameters) or "nothing"
-            message = f"Step {position} cannot be planned: {reasons[0]}."
-            yield error("wrong_parameters", f"steps[{position - 1}]", message, f"{step.use} takes: {accepted_names}.")
+        provider_actions = catalogue.get_actions(step.use)
+        reasons = [
+            _get_parameter_error(step, provider_action.action.parameters) for provider_action in provider_actions
+        ]
+        if provider_actions and all(reasons):
+            accepted_names = ", ".join(parameter.name for parameter in provider_actions[0].action.parameters) or "none"
+            message = f"Step {position} has invalid parameters: {reasons[0]}."
+            yield error(
+                "wrong_parameters", f"steps[{position - 1}]", message, f"Parameters of {step.use}: {accepted_names}."
+            )
 
 
 def _get_parameter_error(step: ActionStep, parameters: Any) -> str:
@@ -60,7 +64,7 @@ def _get_parameter_error(step: ActionStep, parameters: Any) -> str:
             return f"{step.use} has no parameter “{name}”"
     for parameter in parameters:
         if parameter.required and step.parameters.get(parameter.name) in (None, "", []):
-            return f"{step.use} needs “{parameter.name}”"
+            return f"{step.use} requires “{parameter.name}”"
     return ""
 
 
@@ -70,7 +74,10 @@ def check_prefix_not_wildcard(definition: Definition, catalogue: Catalogue) -> I
         prefix = step.parameters.get("prefix")
         if isinstance(prefix, str) and not prefix.strip(WILDCARDS):
             message = f"Step {position} would delete every key."
-            advice = f"The prefix “{prefix}” matches everything. Name what the release wrote, for example share:."
+            advice = (
+                f"The prefix “{prefix}” matches all keys. Use a prefix specific to the release's keys, such as "
+                "“share:”."
+            )
             yield error("deletes_everything", f"steps[{position - 1}]", message, advice)
 
 
@@ -78,13 +85,18 @@ def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Itera
     """Warn if a destructive step declares no loss for approvers to accept."""
     for position, step in enumerate_actions(definition):
         undeclared = [
-            offer.action for offer in catalogue.get_actions(step.use) if not (offer.action.lost or offer.reports_loss)
+            provider_action.action
+            for provider_action in catalogue.get_actions(step.use)
+            if not (provider_action.action.lost or provider_action.reports_loss)
         ]
         destructive = any(action.risk is Risk.DESTRUCTIVE for action in undeclared)
         if destructive and not step.losses and not definition.losses:
             message = f"Step {position} cannot be undone and does not say what is lost."
             yield warning(
-                "loss_not_named", f"steps[{position - 1}]", message, "Add “losses” with a sentence for approvers."
+                "loss_not_named",
+                f"steps[{position - 1}]",
+                message,
+                "Add “losses” to describe the data loss for approvers.",
             )
 
 
@@ -93,7 +105,7 @@ def check_messages_non_blocking(definition: Definition, catalogue: Catalogue) ->
     for position, step in enumerate_actions(definition):
         if step.is_message and step.on_failure is not OnFailure.CONTINUE:
             message = f"Step {position} only tells people, but its failure would stop the rollback."
-            yield warning("message_stops_run", f"steps[{position - 1}]", message, "Write on_failure: continue.")
+            yield warning("message_stops_run", f"steps[{position - 1}]", message, "Set on_failure: continue.")
 
 
 def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -102,17 +114,26 @@ def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> It
     for position, step in enumerate_steps(definition):
         if isinstance(step, CheckStep) and step.on_failure is OnFailure.CONTINUE and step.name not in covered_steps:
             message = f"Step {position} is a check that may fail unnoticed."
-            yield warning("check_ignored", f"steps[{position - 1}]", message, "Let it halt, or remove it.")
+            yield warning(
+                "check_ignored", f"steps[{position - 1}]", message, "Set on_failure: halt, or remove the check."
+            )
 
 
 def check_compensation_possible(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a step uses `compensate` but its action has no inverse."""
     for position, step in enumerate_actions(definition):
-        offers = catalogue.get_actions(step.use)
-        if step.on_failure is OnFailure.COMPENSATE and offers and not any(offer.action.inverse for offer in offers):
+        provider_actions = catalogue.get_actions(step.use)
+        if (
+            step.on_failure is OnFailure.COMPENSATE
+            and provider_actions
+            and not any(provider_action.action.inverse for provider_action in provider_actions)
+        ):
             message = f"Step {position} says compensate, but nothing can put {step.use} back."
             yield warning(
-                "no_inverse", f"steps[{position - 1}]", message, "Earlier steps are still undone; this one is not."
+                "no_inverse",
+                f"steps[{position - 1}]",
+                message,
+                "Earlier steps are undone on failure, but this step is not.",
             )
 
 
@@ -120,18 +141,19 @@ def check_no_volatile_placeholders(definition: Definition, catalogue: Catalogue)
     """Report run-time placeholders in step parameters, because approvers must see the exact values."""
     for position, step in enumerate_steps(definition):
         if measured_names := MEASURED_PLACEHOLDERS.intersection(iter_nested_names(getattr(step, "parameters", {}))):
-            message = (
-                f"Step {position} uses {{{min(measured_names)}}}, "
-                "which is measured only while somebody writes to people."
+            message = f"Step {position} uses {{{min(measured_names)}}}, which is only available in message templates."
+            yield error(
+                "moving_value", f"steps[{position - 1}]", message, "Use this placeholder only under “messages”."
             )
-            yield error("moving_value", f"steps[{position - 1}]", message, "Use it in the texts under messages only.")
         elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(iter_nested_names(_get_approved_parameters(step))):
-            message = f"Step {position} uses {{{min(send_time_names)}}}, which is known only when a message is sent."
+            message = (
+                f"Step {position} uses {{{min(send_time_names)}}}, which is only available when a message is sent."
+            )
             yield error(
                 "moving_value",
                 f"steps[{position - 1}]",
                 message,
-                "Use it in chat, paging, mail, phone or status steps only.",
+                "Use this placeholder only in chat, paging, mail, phone or status steps.",
             )
 
 
@@ -164,7 +186,7 @@ def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> It
                 if turned_off_earlier
                 else f"Step {index + 1} turns “{step.turns_on}” on, and no step turns it off."
             )
-            advice = f"Add a step behind it with turns_off: {step.turns_on}."
+            advice = f"Add a later step with turns_off: {step.turns_on}."
             yield warning("stays_on", f"steps[{index}].turns_on", message, advice)
 
 
@@ -174,7 +196,9 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
     for index, step in enumerate(definition.steps):
         if step.turns_off and step.turns_off not in names:
             message = f"Step {index + 1} turns “{step.turns_off}” off, but no step turns it on."
-            yield warning("never_on", f"steps[{index}].turns_off", message, "Write the same name under turns_on.")
+            yield warning(
+                "never_on", f"steps[{index}].turns_off", message, "Add a matching turns_on to an earlier step."
+            )
 
 
 def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -188,7 +212,7 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
                 f"“{step.turns_on}” may stay on: "
                 f"step {off_index + 1} turns it off only if {extra_condition.describe()}."
             )
-            yield warning("may_stay_on", f"steps[{off_index}].only_if", message, "Give both steps the same only_if.")
+            yield warning("may_stay_on", f"steps[{off_index}].only_if", message, "Use the same only_if on both steps.")
 
 
 def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

@@ -27,15 +27,15 @@ def check_target_feasible(definition: Definition, catalogue: Catalogue) -> Itera
     if approval_time + run_time > target:
         message = f"The {target} min target cannot be met."
         advice = (
-            f"All waits together usually take {approval_time + run_time:.0f} min: {approval_time} to approve, "
-            f"{run_time:.0f} to run."
+            f"Typical duration is {approval_time + run_time:.0f} min: {approval_time} for approval, "
+            f"{run_time:.0f} for the run."
         )
         yield warning("target_infeasible", "target_minutes", message, advice)
     elif worst_case > target * 0.9:
         qualifier = "Over" if worst_case > target else "Close to"
         advice = (
-            f"All waits together are {worst_case:.0f} min if every step takes its longest: "
-            f"{approval_time} to approve, {worst_case - approval_time:.0f} to run."
+            f"Worst-case duration is {worst_case:.0f} min: {approval_time} for approval, "
+            f"{worst_case - approval_time:.0f} for the run."
         )
         yield warning("target_tight", "target_minutes", f"{qualifier} the {target} min target.", advice)
 
@@ -51,7 +51,7 @@ def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Ite
         message = (
             f"The service must recover within {rto} min, but all waits together usually take {typical_time:.0f} min."
         )
-        yield warning("target_infeasible", "rto_minutes", message, "Ask fewer people, or choose a quicker way.")
+        yield warning("target_infeasible", "rto_minutes", message, "Require fewer approvals or use faster steps.")
 
 
 def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -68,17 +68,21 @@ def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iter
                 f"It is to be noticed within {detection_target} min, "
                 f"but this signal has to last {sustained_minutes} min first."
             )
-            advice = "Shorten for_minutes, or give notice_minutes more time."
+            advice = "Reduce for_minutes or increase notice_minutes."
             yield warning("noticed_too_late", f"triggers[{index}]", message, advice)
 
 
 def check_decision_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if votes are due later than the decision target."""
+    """Warn if approvals are due later than the decision target."""
     decision_target = definition.targets.decide_minutes if definition.targets else None
-    votes_due = estimate_approval_minutes(definition)
-    if decision_target is not None and votes_due > decision_target:
-        message = f"It is to be decided within {decision_target} min, but votes are due only after {votes_due} min."
-        yield warning("decided_too_late", "targets.decide_minutes", message, "Make due_minutes the shorter one.")
+    approval_minutes = estimate_approval_minutes(definition)
+    if decision_target is not None and approval_minutes > decision_target:
+        message = (
+            f"It is to be decided within {decision_target} min, but votes are due only after {approval_minutes} min."
+        )
+        yield warning(
+            "decided_too_late", "targets.decide_minutes", message, "Set due_minutes to at most decide_minutes."
+        )
 
 
 def check_recovery_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -103,7 +107,12 @@ def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator
         message = (
             f"It is to be closed within {close_target} min, but the watch afterwards alone takes {monitoring_time} min."
         )
-        yield warning("closed_too_early", "targets.close_minutes", message, "Give close_minutes the time of the watch.")
+        yield warning(
+            "closed_too_early",
+            "targets.close_minutes",
+            message,
+            "Increase close_minutes to cover the monitoring period.",
+        )
 
 
 def _iter_manual_task_texts(definition: Definition) -> Iterator[str]:
@@ -119,7 +128,7 @@ def check_stages_contiguous(definition: Definition, catalogue: Catalogue) -> Ite
         if stage.from_minutes != previous.until_minutes:
             relation = "before" if stage.from_minutes < previous.until_minutes else "some time after"
             message = f"“{stage.title}” begins {relation} “{previous.title}” ends."
-            advice = f"Write from_minutes: {previous.until_minutes}."
+            advice = f"Set from_minutes: {previous.until_minutes}."
             yield warning("stages_do_not_meet", f"verification[{index}]", message, advice)
 
 
@@ -131,21 +140,16 @@ def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> I
             provider_checks = catalogue.get_checks(check_step.check.use)
             if not provider_checks or not isinstance(window_minutes, int | float):
                 continue
-            required_minutes = (
-                ceil(
-                    min(
-                        provider_check.check.get_min_window_minutes(window_minutes)
-                        for provider_check in provider_checks
-                    )
-                )
-                + METRIC_LAG_MINUTES
+            shortest_window = min(
+                provider_check.check.get_min_window_minutes(window_minutes) for provider_check in provider_checks
             )
+            required_minutes = ceil(shortest_window) + METRIC_LAG_MINUTES
             if stage.until_minutes < required_minutes:
                 message = (
                     f"“{check_step.name}” can be told only {required_minutes} min after the run, "
                     f"and “{stage.title}” ends before."
                 )
-                advice = f"Write until_minutes: {required_minutes}, or a shorter window_minutes."
+                advice = f"Set until_minutes: {required_minutes}, or reduce window_minutes."
                 yield warning("measured_too_late", f"verification[{index}].checks[{check_index}]", message, advice)
 
 
@@ -172,7 +176,9 @@ def get_typical_seconds(step: Step, catalogue: Catalogue) -> float:
     if step.usual_seconds is not None:
         return step.usual_seconds
     if isinstance(step, ActionStep):
-        return max((offer.action.usual_seconds for offer in catalogue.get_actions(step.use)), default=0.0)
+        return max(
+            (provider_action.action.usual_seconds for provider_action in catalogue.get_actions(step.use)), default=0.0
+        )
     return 0.0
 
 
@@ -185,5 +191,8 @@ def get_timeout_seconds(step: Step, catalogue: Catalogue) -> float:
     if isinstance(step, HumanStep | GateStep) or (isinstance(step, ActionStep) and step.is_message):
         return step.usual_seconds or 0.0
     if isinstance(step, ActionStep):
-        return max((offer.action.gives_up_seconds for offer in catalogue.get_actions(step.use)), default=0.0)
+        return max(
+            (provider_action.action.gives_up_seconds for provider_action in catalogue.get_actions(step.use)),
+            default=0.0,
+        )
     return 0.0

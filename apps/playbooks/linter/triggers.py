@@ -24,15 +24,15 @@ def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterat
             and known_uses
             and not any(provider_check.check.is_metric or is_boolean for provider_check in provider_checks)
         ):
-            problem = "answers yes or no, and no number" if provider_checks else "is a check that no provider answers"
+            problem = "returns pass or fail, not a number" if provider_checks else "is not a known check"
             numeric_uses = [
                 use
                 for use, candidates in catalogue.checks_by_use
                 if any(candidate.check.is_metric for candidate in candidates)
             ]
-            message = f"The signal cannot be read: {trigger.use} {problem}."
+            message = f"Invalid metric source: {trigger.use} {problem}."
             yield error(
-                "unknown_signal", f"triggers[{index}].use", message, f"Numbers come from: {', '.join(numeric_uses)}."
+                "unknown_signal", f"triggers[{index}].use", message, f"Available metrics: {', '.join(numeric_uses)}."
             )
 
 
@@ -48,7 +48,7 @@ def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iter
         ):
             continue
         message = f"Nothing measures “{trigger.signal.replace('_', ' ')}”, so it starts nothing."
-        advice = "Say with “use” and “with” where the number is read, or write a sentence for people."
+        advice = "Set a data source with “use” and “with”, or use a text-only trigger."
         yield warning("unmeasured_signal", f"triggers[{index}].signal", message, advice)
 
 
@@ -68,10 +68,12 @@ def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Ite
         resolution_minutes = finest.check.resolution_seconds / 60
         if window < resolution_minutes:
             message = (
-                f"{finest.provider.name} tells this only for {resolution_minutes:g} min and more; "
-                f"{window} min cannot be seen."
+                f"The {window} min window is shorter than the {resolution_minutes:g} min resolution of "
+                f"{finest.provider.name}."
             )
-            yield error("source_too_coarse", f"triggers[{index}]", message, "Choose a longer window or another source.")
+            yield error(
+                "source_too_coarse", f"triggers[{index}]", message, "Use a longer window or a different data source."
+            )
 
 
 def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -88,7 +90,12 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
             message = (
                 f"The warning at {threshold:g} comes no earlier than the critical level at {levels['critical'][1]:g}."
             )
-            yield warning("warns_too_late", f"triggers[{index}]", message, "Give the warning the lower number.")
+            yield warning(
+                "warns_too_late",
+                f"triggers[{index}]",
+                message,
+                "Set the warning threshold below the critical threshold.",
+            )
 
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -100,7 +107,9 @@ def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> It
         if conflict := next((candidate for candidate in candidates if rules_conflict(rule, candidate[0])), None):
             other, source = conflict
             message = f"“{rule.issue}” is {rule.severity} here, and “{other.issue}”{source} is {other.severity}."
-            advice = f"{_explain_conflict(rule, other)} Tell them apart by what is wrong, or by the share of users."
+            advice = (
+                f"{_explain_conflict(rule, other)} Distinguish the rules by symptom or percentage of affected users."
+            )
             yield warning("decisions_disagree", f"decisions[{index}]", message, advice)
 
 
@@ -108,8 +117,8 @@ def _explain_conflict(first_rule: DecisionRule, second_rule: DecisionRule) -> st
     """Explain the effect of two conflicting rules, of which the stricter one wins."""
     milder, stricter = sorted((first_rule, second_rule), key=lambda rule: rule.severity, reverse=True)
     if is_subset(milder, stricter):
-        return f"Whatever fits “{milder.issue}” fits the stricter one too, so it never decides."
-    return "Both fit the same case."
+        return f"“{milder.issue}” never applies because the stricter rule covers all of its cases."
+    return "Both rules match the same case."
 
 
 def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -121,7 +130,9 @@ def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> 
             message = (
                 f"Two limits for “{trigger.signal.replace('_', ' ')}” disagree: one always speaks before the other."
             )
-            yield warning("limits_disagree", f"triggers[{index}]", message, "Keep one, or give them a different level.")
+            yield warning(
+                "limits_disagree", f"triggers[{index}]", message, "Remove one trigger, or use different levels."
+            )
 
 
 def _always_fires_first(trigger: Trigger, other: Trigger) -> bool:

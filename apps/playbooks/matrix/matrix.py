@@ -123,7 +123,7 @@ def assess(matrix: Sequence[MatrixRow], symptoms: Symptoms) -> Assessment:
 
 
 def rule_matches(rule: DecisionRule, symptoms: Symptoms) -> bool:
-    """Return True if the rule matches the symptoms. An unknown time to fix counts as no fix in sight."""
+    """Return True if the rule matches the symptoms. An unknown time to fix counts as no fix expected."""
     if rule.wrong and symptoms.wrong not in rule.wrong:
         return False
     if _has_percent_range(rule) and (symptoms.percent is None or not _covers_percent(rule, symptoms.percent)):

@@ -6,16 +6,16 @@ from apps.playbooks.definition.guidance import DecisionRule
 from apps.playbooks.definition.vocabulary import Recommendation, RollbackScope, Symptom
 
 SYMPTOM_LABELS = {
-    Symptom.OUTAGE: "Nothing works",
-    Symptom.SIGN_IN: "Nobody can sign in",
-    Symptom.PAYMENTS: "Payments fail",
-    Symptom.DATA: "Data is wrong or lost",
-    Symptom.SECURITY: "There is a security hole",
-    Symptom.ERRORS: "Requests fail",
-    Symptom.SLOW: "It is slow",
-    Symptom.FEATURE: "A feature is broken",
-    Symptom.APPEARANCE: "It looks wrong",
-    Symptom.SETTINGS: "A setting is wrong",
+    Symptom.OUTAGE: "Full outage",
+    Symptom.SIGN_IN: "Sign-in failures",
+    Symptom.PAYMENTS: "Payment failures",
+    Symptom.DATA: "Data loss or corruption",
+    Symptom.SECURITY: "Security vulnerability",
+    Symptom.ERRORS: "Request errors",
+    Symptom.SLOW: "Slow performance",
+    Symptom.FEATURE: "Broken feature",
+    Symptom.APPEARANCE: "Visual defect",
+    Symptom.SETTINGS: "Misconfiguration",
 }
 REACH_LABELS = {
     RollbackScope.FEATURE: "a feature",
@@ -26,12 +26,12 @@ REACH_LABELS = {
 RECOMMENDATION_LABELS = {
     Recommendation.THIS: "Roll back",
     Recommendation.HOTFIX: "Hotfix",
-    Recommendation.LATER: "Fix it with a usual release",
+    Recommendation.LATER: "Fix in a regular release",
 }
 
 
 def describe_conditions(rule: DecisionRule) -> str:
-    """Describe when a rule matches: "Requests fail, for more than 10 % of the users"."""
+    """Describe when a rule matches: "Request errors, affecting more than 10% of users"."""
     clauses = []
     if rule.wrong:
         clauses.append(
@@ -40,25 +40,25 @@ def describe_conditions(rule: DecisionRule) -> str:
             )
         )
     if percent_text := format_percent_range(rule.above_percent, rule.up_to_percent):
-        clauses.append(f"for {percent_text} of the users")
+        clauses.append(f"affecting {percent_text} of users")
     if rule.fix_above_minutes:
-        clauses.append(f"a fix takes more than {format_minutes(rule.fix_above_minutes)}")
+        clauses.append(f"time to fix over {format_minutes(rule.fix_above_minutes)}")
     if rule.no_workaround:
-        clauses.append("there is no workaround")
+        clauses.append("no workaround")
     description = ", ".join(clauses) or "always"
     return description[:1].upper() + description[1:]
 
 
 def format_percent_range(above: float | None, up_to: float | None) -> str:
-    """Format a range as "more than 50 %", "at most 10 %" or "10 to 50 %". Return "" for the full range."""
+    """Format a range as "more than 50%", "at most 10%" or "10 to 50%". Return "" for the full range."""
     if above and up_to not in (None, 100):
-        return f"{above:g} to {up_to:g} %"
+        return f"{above:g} to {up_to:g}%"
     if above is not None:
-        return f"more than {above:g} %"
-    return f"at most {up_to:g} %" if up_to not in (None, 100) else ""
+        return f"more than {above:g}%"
+    return f"at most {up_to:g}%" if up_to not in (None, 100) else ""
 
 
 def format_minutes(minutes: int) -> str:
-    """Format minutes as "45 min", "4 h" or "2 h 30 min"."""
+    """Format minutes as "45m", "4h" or "2h 30m"."""
     hours, remainder = divmod(minutes, 60)
-    return " ".join(filter(None, (f"{hours} h" if hours else "", f"{remainder} min" if remainder or not hours else "")))
+    return " ".join(filter(None, (f"{hours}h" if hours else "", f"{remainder}m" if remainder or not hours else "")))

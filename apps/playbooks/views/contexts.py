@@ -154,7 +154,7 @@ def build_section_context(
 def build_editor_header_context(playbook: Playbook, active_tab: str, person: Person) -> dict[str, Any]:
     """Return the editor's header context for a page that belongs to another app."""
     return _build_editor_layout_context(
-        playbook, drafts.get_editor_content(playbook)[0], active_tab, person, None, None
+        playbook, drafts.get_editor_content(playbook)[0], active_tab, person, error=None, autosave=None
     )
 
 
@@ -200,7 +200,7 @@ def _add_line_link(finding: dict[str, Any], playbook: Playbook | None) -> dict[s
     if not finding["line"]:
         return finding
     editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
-    return {**finding, "url": f"{editor_url}#line-{finding['line']}", "link": "Show the line"}
+    return {**finding, "url": f"{editor_url}#line-{finding['line']}", "link": "Go to line"}
 
 
 def _add_step_states(steps: list[dict[str, Any]], findings: list[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -16,18 +16,18 @@ from apps.playbooks.documents.steps import MANUAL_CHOICE, DraftStep
 from apps.playbooks.models import Document, Revision
 
 CATEGORY_CHOICES = (
-    (BlockCategory.STEP, "A step of its own"),
-    (BlockCategory.PART, "Part of what stands above"),
-    (BlockCategory.BACKGROUND, "No step: background"),
-    (BlockCategory.WHEN, "When to use it"),
-    (BlockCategory.WHEN_NOT, "When not to use it"),
-    (BlockCategory.NEEDED, "Must be true first"),
-    (BlockCategory.AFTER, "To tick afterwards"),
-    (BlockCategory.OUT, "Leave it out"),
+    (BlockCategory.STEP, "Separate step"),
+    (BlockCategory.PART, "Merge with previous"),
+    (BlockCategory.BACKGROUND, "Background"),
+    (BlockCategory.WHEN, "When to use"),
+    (BlockCategory.WHEN_NOT, "When not to use"),
+    (BlockCategory.NEEDED, "Prerequisite"),
+    (BlockCategory.AFTER, "Checklist item"),
+    (BlockCategory.OUT, "Exclude"),
 )
 HEADING_CHOICES = (
-    (BlockCategory.PROCEDURE, "A playbook of its own begins here"),
-    (BlockCategory.HEADING, "Only a heading: the steps stand below it"),
+    (BlockCategory.PROCEDURE, "Start of a new playbook"),
+    (BlockCategory.HEADING, "Section heading"),
 )
 
 
@@ -90,10 +90,10 @@ def _group_lines(
     rows: list[DocumentRow] = []
     for line_number, entry in entries.items():
         row = DocumentRow(
-            ((line_number, lines[line_number - 1]),),
-            LineOutcome(entry["became"]),
-            entry["text"],
-            drafts.get(entry["draft"]),
+            lines=((line_number, lines[line_number - 1]),),
+            outcome=LineOutcome(entry["became"]),
+            text=entry["text"],
+            draft=drafts.get(entry["draft"]),
         )
         previous = rows[-1] if rows else None
         if previous is not None and entry["text"] == LAYOUT_MESSAGE:

@@ -46,7 +46,7 @@ def create_document(request: Request) -> HttpResponse:
             raise
         form.add_error(None, error.message)
         return render(request, "playbooks/new_document.html", {"form": form}, status=error.status)
-    messages.success(request, f"{document.name} was read. Nothing is published yet.")
+    messages.success(request, f"{document.name} imported. Nothing is published yet.")
     return redirect("playbooks:document", document.pk)
 
 
@@ -69,7 +69,7 @@ def create_correction(request: Request, id: UUID) -> HttpResponse:
     document = get_or_404(Document, request, pk=id)
     form = CorrectionForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Press one of the buttons beside a line. Nothing was changed.", field="wish")
+        raise InvalidInputError("Select a correction for one of the lines. Nothing was changed.", field="wish")
     document_import.correct(document, by=request.person, **form.get_correction())
     return redirect(f"{reverse('playbooks:document', args=[id])}#line-{form.get_correction()['line']}")
 

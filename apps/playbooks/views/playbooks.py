@@ -98,14 +98,14 @@ def preview_draft(request: Request, slug: str = "") -> HttpResponse:
 def restore_revision(request: Request, slug: str, number: int) -> HttpResponse:
     """Copy an earlier revision to a new draft and open it in the editor."""
     draft = lifecycle.restore(_get_revision(request, slug, number), by=request.person)
-    messages.success(request, f"Revision {number} is draft {draft.number} now. Nothing is published yet.")
+    messages.success(request, f"Revision {number} restored as draft revision {draft.number}. Nothing is published yet.")
     return redirect("playbooks:draft", slug)
 
 
 @require_POST
 def discard_draft(request: Request, slug: str, number: int) -> HttpResponse:
     lifecycle.discard(_get_revision(request, slug, number), by=request.person)
-    messages.success(request, f"The draft of revision {number} was discarded. What is published stays as it is.")
+    messages.success(request, f"Draft revision {number} discarded. The published revision is unchanged.")
     return redirect("playbooks:playbook", slug)
 
 
@@ -154,7 +154,7 @@ def _handle_save(request: Request, playbook: Playbook) -> HttpResponse:
 def _redirect_to_justification(request: Request, revision: Revision, comment: str) -> HttpResponse:
     """Redirect to the revision page, where warnings are justified, and carry the comment over."""
     messages.info(
-        request, f"Revision {revision.number} is {SAVED_AS_DRAFT}. Say why its findings may stand, and it is published."
+        request, f"Revision {revision.number} is {SAVED_AS_DRAFT}. To publish, enter a justification for its warnings."
     )
     revision_url = reverse("playbooks:revision", args=[revision.playbook.slug, revision.number])
     return redirect(f"{revision_url}?{urlencode({'comment': comment})}#publish")
@@ -200,7 +200,7 @@ def _describe_outcome(revision: Revision) -> str:
     if revision.state == "published":
         return "published"
     return (
-        "asked about: it is published when everybody needed has approved"
+        "pending approval and will be published once approved"
         if get_open_requests(revision).exists()
         else SAVED_AS_DRAFT
     )

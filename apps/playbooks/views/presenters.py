@@ -53,40 +53,45 @@ def _build_step_row(position: int, step: Step, catalogue: Catalogue, role_names:
 def _get_display_timeout(step: Step, catalogue: Catalogue) -> float:
     """Return the step's timeout in seconds, including for message steps, which do not block the run."""
     if isinstance(step, ActionStep) and step.is_message and step.gives_up_seconds is None:
-        return max((offer.action.gives_up_seconds for offer in catalogue.get_actions(step.use)), default=0.0)
+        return max(
+            (provider_action.action.gives_up_seconds for provider_action in catalogue.get_actions(step.use)),
+            default=0.0,
+        )
     return get_timeout_seconds(step, catalogue)
 
 
 def _describe_step(step: Step, catalogue: Catalogue) -> str:
     """Describe which provider the step uses and what it does there."""
     if isinstance(step, CheckStep):
-        return _describe_provider_check(step.check, catalogue) if step.check.use else "Check"
+        return _describe_provider_check(step.check, catalogue) if step.check.use else "HTTP check"
     if isinstance(step, HumanStep):
-        return "Done by a person, with evidence" if step.evidence else "Done by a person"
+        return "Manual step, evidence required" if step.evidence else "Manual step"
     if isinstance(step, GateStep):
-        return "Approval step: sends nothing"
-    offers = catalogue.get_actions(step.use) if isinstance(step, ActionStep) else ()
-    if not offers or not isinstance(step, ActionStep):
+        return "Approval gate"
+    provider_actions = catalogue.get_actions(step.use) if isinstance(step, ActionStep) else ()
+    if not provider_actions or not isinstance(step, ActionStep):
         return getattr(step, "use", "")
     compatible = [
-        offer for offer in offers if step.parameters.keys() <= {parameter.name for parameter in offer.action.parameters}
+        provider_action
+        for provider_action in provider_actions
+        if step.parameters.keys() <= {parameter.name for parameter in provider_action.action.parameters}
     ]
-    candidates = compatible or offers  # same-named actions may differ between providers
-    provider_names = " or ".join(dict.fromkeys(offer.name for offer in candidates))
+    candidates = compatible or provider_actions  # same-named actions may differ between providers
+    provider_names = " or ".join(dict.fromkeys(provider_action.name for provider_action in candidates))
     return f"{provider_names}: {candidates[0].action.title}"
 
 
 def _describe_provider_check(check: Check, catalogue: Catalogue) -> str:
     provider_checks = catalogue.get_checks(check.use)
     provider_names = " or ".join(dict.fromkeys(provider_check.provider.name for provider_check in provider_checks))
-    return f"Check, {provider_names}: {provider_checks[0].check.title}" if provider_checks else f"Check: {check.use}"
+    return f"{provider_names} check: {provider_checks[0].check.title}" if provider_checks else f"Check: {check.use}"
 
 
 def _get_step_details(step: Step) -> list[tuple[str, str]]:
     if isinstance(step, CheckStep):
-        return [("Asks" if step.check.use else "Looks at", describe_check(step.check))]
+        return [("Check" if step.check.use else "URL", describe_check(step.check))]
     if isinstance(step, HumanStep):
-        return [("To do", step.instructions)]
+        return [("Instructions", step.instructions)]
     parameters = serialize_step(step).get("with", {})
     return [(name.replace("_", " "), _format_parameter(value)) for name, value in parameters.items()]
 
@@ -102,8 +107,8 @@ def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tup
     if step.approvals is None:
         return []
     rule = _build_approval_row(step.approvals, role_names)
-    deadline = f", asked for within {rule['due']} min" if rule["due"] else ""
-    return [("Must approve before it begins", f"{rule['who']}{deadline}")]
+    deadline = f", due within {rule['due']} min" if rule["due"] else ""
+    return [("Required approvers", f"{rule['who']}{deadline}")]
 
 
 def describe_check(check: Check) -> str:
@@ -113,16 +118,16 @@ def describe_check(check: Check) -> str:
             f"{name.replace('_', ' ')} {_format_parameter(value)}" for name, value in check.parameters.items()
         )
         return (
-            f"{check.use}{f' with {parameter_text}' if parameter_text else ''}, "
-            f"must hold within {check.within_seconds} s"
+            f"{check.use}{f' with {parameter_text}' if parameter_text else ''}, must pass within "
+            f"{check.within_seconds}s"
         )
     expectations = [f"status {check.status}" if check.status else "any 2xx status"]
     if check.contains:
-        expectations.append(f"“{check.contains}” in the answer")
+        expectations.append(f"“{check.contains}” in the response")
     expectations += [f"{name}: {value}" for name, value in check.header.items()]
     if check.json:
-        expectations.append(f"members {_format_parameter(check.json)}")
-    return f"{check.path or check.url}, wants {', '.join(expectations)} within {check.within_seconds} s"
+        expectations.append(f"JSON fields {_format_parameter(check.json)}")
+    return f"{check.path or check.url}, expects {', '.join(expectations)} within {check.within_seconds}s"
 
 
 def _is_destructive(step: Step, catalogue: Catalogue) -> bool:
@@ -130,12 +135,12 @@ def _is_destructive(step: Step, catalogue: Catalogue) -> bool:
         return step.risk is Risk.DESTRUCTIVE
     if not isinstance(step, ActionStep):
         return False
-    return any(offer.action.risk is Risk.DESTRUCTIVE for offer in catalogue.get_actions(step.use))
+    return any(provider_action.action.risk is Risk.DESTRUCTIVE for provider_action in catalogue.get_actions(step.use))
 
 
 def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[dict[str, Any]]:
     """Return a row for the default approval rule, and one for each severity override."""
-    rows = [{"when": "To start" if not definition.approvals_by_severity else "Otherwise"}]
+    rows = [{"when": "All severities" if not definition.approvals_by_severity else "Default"}]
     rows[0] |= _build_approval_row(definition.approvals, role_names)
     for severity in SEVERITIES:
         if severity in definition.approvals_by_severity:
@@ -148,7 +153,7 @@ def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> l
 def _build_approval_row(rule: Approvals, role_names: Mapping[str, str]) -> dict[str, Any]:
     roles = [role_names.get(slug, slug) for slug in rule.roles]
     if rule.needs_no_approval:
-        approvers = "No approval needed"
+        approvers = "No approval required"
     elif rule.all_of:
         approvers = " and ".join(roles)
     else:
@@ -165,7 +170,7 @@ def describe_trigger(trigger: Trigger) -> str:
     signal = trigger.signal.replace("_", " ")
     threshold = f" above {trigger.above}" if trigger.above is not None else ""
     if trigger.above_usual_percent is not None:
-        threshold = f"{threshold} {trigger.above_usual_percent} % above usual"
+        threshold = f"{threshold} {trigger.above_usual_percent}% above baseline"
     window = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
     window += f" within {trigger.within_minutes} min" if trigger.within_minutes else ""
     condition = f"{signal}{threshold}{window}".strip()

@@ -82,7 +82,7 @@ def _render_revision(
 def confirm_review(request: Request, slug: str) -> HttpResponse:
     """Record that the user has reviewed the published revision and found it correct."""
     playbook = upkeep.confirm(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person)
-    messages.success(request, f"{playbook.name} counts as read today.")
+    messages.success(request, f"{playbook.name} marked as reviewed.")
     return redirect("playbooks:playbook", slug)
 
 
@@ -91,7 +91,7 @@ def retire_playbook(request: Request, slug: str) -> HttpResponse:
     """Retire the playbook, so that it is no longer offered for new runs."""
     reason = request.POST.get("reason", "")
     playbook = upkeep.retire(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
-    messages.success(request, f"{playbook.name} is no longer offered. Runs under way keep it.")
+    messages.success(request, f"{playbook.name} retired. Runs in progress are not affected.")
     return redirect("playbooks:playbook", slug)
 
 
@@ -99,5 +99,5 @@ def retire_playbook(request: Request, slug: str) -> HttpResponse:
 def reinstate_playbook(request: Request, slug: str) -> HttpResponse:
     """Make a retired playbook available again."""
     playbook = upkeep.reinstate(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person)
-    messages.success(request, f"{playbook.name} is offered again.")
+    messages.success(request, f"{playbook.name} reinstated.")
     return redirect("playbooks:playbook", slug)

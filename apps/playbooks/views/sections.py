@@ -29,7 +29,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     permissions.may_edit(request.person).raise_if_denied()
     playbook, section = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug), sections.SECTIONS_BY_SLUG.get(part)
     if section is None:
-        raise NotFoundError("The editor has no such page.")
+        raise NotFoundError("Editor section not found.")
     autosave_key, action = f"parts/{part}", request.POST.get("deed", "")
     if action == "forget":
         unsaved.discard(playbook, autosave_key, by=request.person)
@@ -43,11 +43,9 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
             _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None),
             autosave=autosave,
         )
-    form, autosave = (
-        _build_form(playbook, section, request.POST),
-        unsaved.store(playbook, autosave_key, request.POST, by=request.person),
-    )
-    if action == "keep":
+    form = _build_form(playbook, section, request.POST)
+    autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
+    if action == "keep":  # autosave only
         return _render_preview(request, playbook, section, form, autosave)
     if form.is_row_change or not form.is_valid():
         return _render_section(request, playbook, section, form, status=200 if form.is_row_change else 422)
@@ -62,7 +60,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     except ApplicationError as error:
         return _render_save_error(request, playbook, section, form, error)
     unsaved.discard(playbook, autosave_key, by=request.person)
-    messages.success(request, f"“{section.title}” is saved in the draft.")
+    messages.success(request, f"“{section.title}” saved to the draft.")
     return redirect("playbooks:part", slug, part)
 
 

@@ -118,7 +118,7 @@ def restore_step(request: Request, slug: str) -> HttpResponse:
 
     def restore(playbook: Playbook, *, by: Person, expected_digest: str) -> int:
         if removed.get("playbook") != slug:
-            raise ApplicationError("No step of this playbook was removed lately, so there is none to put back.")
+            raise ApplicationError("There is no recently removed step to restore.")
         position = step_actions.restore(playbook, removed["at"], removed["lines"], by=by)
         del request.session["removed_step"]
         return position
@@ -127,6 +127,7 @@ def restore_step(request: Request, slug: str) -> HttpResponse:
 
 
 def _run_step_action(request: Request, slug: str, action: Callable[..., int], pressed: str = "") -> HttpResponse:
+    """Run a step action and redirect to the position it returns. `pressed` is the move button to refocus."""
     permissions.may_edit(request.person).raise_if_denied()
     playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
     try:
@@ -148,8 +149,8 @@ def _find_current_position(step_names: list[str], position: int, original_name: 
         return position
     if original_name not in step_names:
         raise ApplicationError(
-            f"Somebody removed or renamed the step “{original_name}” while you were writing. Nothing was saved. "
-            "Go back to copy what you typed, then open the step that it belongs to."
+            f"Someone else removed or renamed step “{original_name}” while you were editing. Nothing was "
+            "saved. Go back and copy your changes, then open the correct step."
         )
     return step_names.index(original_name) + 1
 
@@ -158,17 +159,15 @@ def _get_autosave_key(content: str, position: int) -> str:
     """Return the step's autosave key. It is a hash of the step's content, so it survives reordering."""
     steps = reader.parse_yaml(content).to_python()["steps"]
     if not 1 <= position <= len(steps):
-        raise NotFoundError("This playbook has no such step.")
+        raise NotFoundError("Step not found.")
     return f"steps/{sections.hash_value(steps[position - 1])}"
 
 
 def _build_form(
     playbook: Playbook, content: str, position: int, data: QueryDict | None, version_fields: dict[str, Any]
 ) -> StepForm:
-    step, step_document = (
-        parse(content).steps[position - 1],
-        reader.parse_yaml(content).to_python()["steps"][position - 1],
-    )
+    step = parse(content).steps[position - 1]
+    step_document = reader.parse_yaml(content).to_python()["steps"][position - 1]
     available = sections.get_available_choices(playbook.organisation_id, exclude_slug=playbook.slug)
     return StepForm(step, step_document, get_installed_catalogue(), available, data, initial=version_fields)
 

@@ -72,11 +72,11 @@ def get_scalar_error(value: Scalar) -> str:
     """Return the reason why a scalar is not allowed, or an empty string."""
     if isinstance(value, str):
         match = INVISIBLE_CHARACTER_RE.search(value)
-        return f"contains the unreadable character U+{ord(match[0]):04X}; remove it" if match else ""
+        return f"contains the invalid character U+{ord(match[0]):04X}" if match else ""
     if isinstance(value, float) and not math.isfinite(value):
-        return "is not a number; write a finite one"
+        return "must be a finite number"
     if isinstance(value, (int, float)) and abs(value) > MAX_NUMBER:
-        return "is too large a number; put it in quotes if it is a text"
+        return "is too large for a number; quote it if it is a string"
     return ""
 
 
@@ -116,7 +116,7 @@ class _NodeConverter:
         if isinstance(value, str):
             value = value.replace("\r\n", "\n")
         if value is not None and not isinstance(value, (bool, int, float, str)):
-            raise InvalidPlaybookError([Problem("is not a text, number, list or mapping", path)])
+            raise InvalidPlaybookError([Problem("must be a string, number, list or mapping", path)])
         if reason := get_scalar_error(value):
             raise InvalidPlaybookError([Problem(reason, path)])
         return Node(value, path)
@@ -126,17 +126,17 @@ class _NodeConverter:
 
     def _validate_key(self, key: Any, path: str) -> str:
         if not isinstance(key, str) or get_field_name_error(key):
-            raise InvalidPlaybookError([Problem("has a field whose name is not a short plain text", path)])
+            raise InvalidPlaybookError([Problem("has an invalid field name; names must be short, plain strings", path)])
         return key
 
     def _enforce_limits(self, value: Any, path: str, depth: int) -> None:
         self.value_count += 1
         self.character_count += len(value) if isinstance(value, (str, dict)) else 0
         if depth > MAX_DEPTH:
-            raise InvalidPlaybookError([Problem(f"is nested deeper than {MAX_DEPTH} levels", path[:200])])
+            raise InvalidPlaybookError([Problem(f"is nested more than {MAX_DEPTH} levels deep", path[:200])])
         if self.value_count > MAX_VALUES or self.character_count > MAX_PLAYBOOK_BYTES:
             raise InvalidPlaybookError(
-                [Problem("The playbook is larger than 256 KB. Split it, or move long texts elsewhere.")]
+                [Problem("The playbook exceeds the 256 KB limit. Split it, or link to long text instead.")]
             )
 
 

@@ -27,7 +27,6 @@ class InvalidPlaybookError(Exception):
     """The input is not a valid playbook. `problems` holds up to `MAX_PROBLEMS` problems, in source order."""
 
     def __init__(self, problems: Sequence[Problem]) -> None:
-        self.problems = tuple(sorted(problems, key=lambda problem: (problem.line or 0, problem.column or 0)))[
-            :MAX_PROBLEMS
-        ]
+        in_source_order = sorted(problems, key=lambda problem: (problem.line or 0, problem.column or 0))
+        self.problems = tuple(in_source_order[:MAX_PROBLEMS])
         super().__init__("\n".join(str(problem) for problem in self.problems))

@@ -60,7 +60,7 @@ def parse_yaml(text: str) -> Node:
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
     if len(text.encode("utf-8", "replace")) > MAX_PLAYBOOK_BYTES:
         raise InvalidPlaybookError(
-            [Problem("The playbook is larger than 256 KB. Split it, or move long texts elsewhere.")]
+            [Problem("The playbook exceeds the 256 KB limit. Split it, or link to long text instead.")]
         )
     text = pasted.strip_code_fences(text)
     return _parse_cached(text) if len(text) <= MAX_CACHED_LENGTH else _parse_with_space_fallback(text)
@@ -116,13 +116,13 @@ def _iter_events(text: str) -> Iterator[Any]:
         yield from YAML(typ="safe", pure=True).parse(text)
     except MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
-        message = f"This is not readable as YAML: {error.problem or error.context}."
+        message = f"Invalid YAML: {error.problem or error.context}."
         position = (mark.line + 1, mark.column + 1) if mark else (None, None)
         raise InvalidPlaybookError([Problem(message, "", *position)]) from None
     except InvalidPlaybookError:
         raise
     except Exception as error:  # invalid escapes and characters raise various built-in exceptions
-        message = "This is not readable as YAML: it holds a character or an escape that no text may hold."
+        message = "Invalid YAML: unsupported character or escape sequence."
         raise InvalidPlaybookError([Problem(message, "", *_locate_error(error, text))]) from error
 
 
@@ -145,9 +145,11 @@ class _NodeBuilder:
         for event in self.events:
             if isinstance(event, DocumentStartEvent):
                 if root is not None:
-                    raise self._make_error(event, "A playbook is one document; remove the second one.")
+                    raise self._make_error(
+                        event, "A playbook must be a single YAML document. Remove the second document."
+                    )
                 if event.version or event.tags:
-                    raise self._make_error(event, "Directives (lines that begin with %) are not allowed.")
+                    raise self._make_error(event, "YAML directives (lines starting with %) are not allowed.")
                 root = self._build_node(next(self.events), "", 1)
         if root is None:
             raise InvalidPlaybookError([Problem("The playbook is empty.", line=1, column=1)])
@@ -170,15 +172,13 @@ class _NodeBuilder:
         while not isinstance(event := next(self.events), MappingEndEvent):
             self._validate_event(event, path, depth)
             if not isinstance(event, ScalarEvent):
-                raise self._make_error(event, "A field name must be a plain text.", path)
+                raise self._make_error(event, "Field names must be plain strings.", path)
             key = event.value
             if reason := get_field_name_error(key):
                 raise self._make_error(event, f"A field name {reason}.", path)
             if key in mapping:
                 first_line = mapping[key].key_line
-                raise self._make_error(
-                    event, f"“{key[:60]}” is written twice; the first one is on line {first_line}.", path
-                )
+                raise self._make_error(event, f"Duplicate key “{key[:60]}”, first defined on line {first_line}.", path)
             mapping[key] = self._build_node(
                 next(self.events), join_path(path, key), depth + 1, event.start_mark.line + 1
             )
@@ -191,10 +191,11 @@ class _NodeBuilder:
         return nodes
 
     def _build_scalar(self, event: ScalarEvent, path: str) -> Scalar:
+        # `implicit[0]` is true for unquoted scalars, which may be null, booleans or numbers.
         value = resolve_scalar(event.value) if event.implicit[0] else event.value
         reason = get_scalar_error(value)
         if event.implicit[0] and NON_FINITE_RE.fullmatch(event.value):
-            reason = "is not a number; write a finite one"
+            reason = "must be a finite number"
         if reason:
             raise self._make_error(event, f"The value {reason}.", path)
         return value
@@ -203,13 +204,15 @@ class _NodeBuilder:
         """Reject anchors, aliases and tags, and enforce the depth and size limits."""
         self.value_count += 1
         if isinstance(event, AliasEvent) or getattr(event, "anchor", None):
-            raise self._make_error(event, "Anchors and aliases (& and *) are not allowed; write the value out.", path)
+            raise self._make_error(
+                event, "YAML anchors and aliases (& and *) are not allowed. Write the value in full.", path
+            )
         if getattr(event, "tag", None):
-            raise self._make_error(event, "Tags (!) are not allowed; write a plain value.", path)
+            raise self._make_error(event, "YAML tags (!) are not allowed. Use a plain value.", path)
         if depth > MAX_DEPTH:
-            raise self._make_error(event, f"The playbook is nested deeper than {MAX_DEPTH} levels.", path[:200])
+            raise self._make_error(event, f"The playbook is nested more than {MAX_DEPTH} levels deep.", path[:200])
         if self.value_count > MAX_VALUES:
-            raise self._make_error(event, "The playbook holds too many values.", "")
+            raise self._make_error(event, "The playbook contains too many values.", "")
 
     @staticmethod
     def _make_error(event: Any, message: str, path: str = "") -> InvalidPlaybookError:
