@@ -16,7 +16,7 @@ API = ApiClient(
     ),
 )
 NO_WEBHOOK_SECRET_MESSAGE = (
-    "Without a webhook secret nothing that Alertmanager sends is believed. Enter one, and give it to its receiver."  # noqa: S105
+    "No webhook secret is set, so alerts are rejected. Set one here and in the Alertmanager receiver."  # noqa: S105
 )
 
 
@@ -28,9 +28,7 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
         else [Finding("warning", NO_WEBHOOK_SECRET_MESSAGE, "webhook-secret")]
     )
     if not access.base_url:
-        message = (
-            "No address is given, so whether Alertmanager answers is not known. It can send its alerts all the same."
-        )
+        message = "No URL is set, so connectivity was not checked. Alertmanager can still send alerts."
         return [*findings, Finding("warning", message, "address")]
     try:
         return [*findings, _check_status(access)]
@@ -41,14 +39,15 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
 def _check_status(access: ConnectionConfig) -> Finding:
     response = API.read(access, "/api/v2/status")
     if not response.ok:
-        raise API.build_read_error(access, response, "The status of Alertmanager")
+        raise API.build_read_error(access, response, "Alertmanager's status")
     body = response.json()
     version, cluster_status = dig(body, "versionInfo", "version"), dig(body, "cluster", "status")
     if not version:
-        raise ProviderError("What answers at this address is not an Alertmanager: it does not tell its version.")
+        raise ProviderError("This URL is not an Alertmanager server: the response has no version.")
     if cluster_status not in ("ready", "disabled", None):
         message = (
-            f"Alertmanager {sanitise_text(version)} answers, but its cluster is “{sanitise_text(cluster_status)}”."
+            f"Alertmanager {sanitise_text(version)} is reachable, but its cluster status is "
+            f"“{sanitise_text(cluster_status)}”."
         )
         return Finding("warning", message, "cluster")
-    return Finding("ok", f"Alertmanager {sanitise_text(version)} answers.", "address")
+    return Finding("ok", f"Connected to Alertmanager {sanitise_text(version)}.", "address")

@@ -16,7 +16,10 @@ class Alertmanager(ReadOnlyProvider):
     name = "Alertmanager"
     credentials = (
         Field(
-            "token", "Bearer token", required=False, help="For a proxy that asks for one, to look whether it answers."
+            "token",
+            "Bearer token",
+            required=False,
+            help="Only needed to check connectivity through an authenticating proxy.",
         ),
         WEBHOOK_SECRET,
     )

@@ -6,16 +6,20 @@ from apps.providers.adapters.cachet.client import COMPONENT_STATES
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Reversibility, Risk
 
 OPEN_INCIDENT_STATES = ("investigating", "identified", "monitoring")
-INCIDENT = Parameter("incident", "Incident", help="Cachet's number, or the exact name of an incident that is open.")
-BODY = Parameter("body", "Text", help="What visitors and subscribers read.")
+INCIDENT = Parameter("incident", "Incident", help="The Cachet incident ID, or the exact name of an open incident.")
+BODY = Parameter("body", "Message", help="Shown to visitors and subscribers.")
 COMPONENTS = Parameter(
-    "components", "Components", kind="json", required=False, help='State by name or id: {"API": "partial_outage"}.'
+    "components",
+    "Components",
+    kind="json",
+    required=False,
+    help='Statuses by component name or ID, for example {"API": "partial_outage"}.',
 )
-NOTIFY = Parameter("notify", "Tell subscribers", kind="yes_no", required=False, help="Yes unless said otherwise.")
+NOTIFY = Parameter("notify", "Notify subscribers", kind="yes_no", required=False, help="Defaults to yes.")
 
 CREATE = Action(
     name="create",
-    title="Open an incident on the status page",
+    title="Create a status page incident",
     parameters=(
         Parameter("name", "Name"),
         BODY,
@@ -25,56 +29,61 @@ CREATE = Action(
             kind="choice",
             choices=OPEN_INCIDENT_STATES,
             required=False,
-            help="Investigating when empty.",
+            help="Defaults to investigating.",
         ),
         COMPONENTS,
         NOTIFY,
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Resolve the incident, or delete it in Cachet; subscribers have been told.",
+    undo="Resolve the incident or delete it in Cachet. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 UPDATE = Action(
     name="update",
-    title="Add an update to an incident on the status page",
+    title="Update a status page incident",
     parameters=(
         INCIDENT,
         BODY,
         Parameter(
-            "status", "Status", kind="choice", choices=OPEN_INCIDENT_STATES, required=False, help="Stays when empty."
+            "status",
+            "Status",
+            kind="choice",
+            choices=OPEN_INCIDENT_STATES,
+            required=False,
+            help="Leave blank to keep the current status.",
         ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Correct the update in Cachet; subscribers have been told.",
+    undo="Edit the update in Cachet. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 RESOLVE = Action(
     name="resolve",
-    title="Resolve an incident on the status page",
+    title="Resolve a status page incident",
     parameters=(INCIDENT, BODY),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Add an update with another status; subscribers have been told.",
+    undo="Post an update with a different status. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 COMPONENT_STATUS = Action(
     name="component_status",
-    title="Set the status of a component on the status page",
+    title="Set a status page component's status",
     parameters=(
-        Parameter("component", "Component", help="Its id or exact name."),
+        Parameter("component", "Component", help="The component ID or exact name."),
         Parameter("status", "Status", kind="choice", choices=tuple(COMPONENT_STATES)),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Set the status that it had before.",
+    undo="Restore the previous status.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,

@@ -42,7 +42,7 @@ def get_json(
         raise API.build_read_error(access, response, subject)
     body = response.json()
     if not isinstance(body, dict) or "data" not in body:
-        raise ProviderError(f"{subject} could not be read: this is not an answer of Cachet's API.")
+        raise ProviderError(f"{subject} could not be read: the response is not a valid Cachet API response.")
     return body
 
 
@@ -52,7 +52,7 @@ def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[dict
         body = get_json(access, path, {"page": page_number, "per_page": PAGE_SIZE}, subject)
         resources = body["data"]
         if not isinstance(resources, list):
-            raise ProviderError(f"{subject} could not be read: Cachet answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: expected a list in Cachet's response.")
         yield from (resource for resource in resources if isinstance(resource, dict))
         if not resources or not dig(body, "links", "next"):
             return
@@ -63,7 +63,7 @@ def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
 
     Raises ProviderError (AccessDeniedError unless exactly one matches).
     """
-    components = paginate(access, "/components", "The list of components")
+    components = paginate(access, "/components", "The component list")
     matches = [
         candidate
         for candidate in components
@@ -71,9 +71,9 @@ def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
     ]
     if len(matches) == 1 and str(matches[0].get("id")).isdigit():
         return matches[0]
-    count_text = "no component" if not matches else "several components"
-    advice = "Correct its name." if not matches else "Give its id instead."
-    raise AccessDeniedError(f"Cachet has {count_text} called “{sanitise_text(id_or_name)}”. {advice}")
+    count_text = "no component" if not matches else "multiple components"
+    advice = "Check the name." if not matches else "Use the component ID instead."
+    raise AccessDeniedError(f"Cachet has {count_text} named “{sanitise_text(id_or_name)}”. {advice}")
 
 
 def get_state_name(resource: Any, state_numbers: dict[str, int]) -> str:

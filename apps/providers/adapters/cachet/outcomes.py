@@ -22,12 +22,14 @@ def classify_response(
     """Return the outcome of a write. To succeed, the response must echo every attribute in `expected`."""
     if response.status == 401:
         return rejected_outcome(
-            f"Cachet does not know the token. Nothing was changed. Enter a valid one to {operation}.", response=response
+            f"Cachet rejected the API token. Nothing was changed. Enter a valid token to {operation}.",
+            response=response,
         )
     if response.status == 403:
-        advice = "Give it incidents.manage, incident-updates.manage and components.manage."
+        advice = "The token needs incidents.manage, incident-updates.manage and components.manage."
         return rejected_outcome(
-            f"Cachet's token lacks the right to {operation}. Nothing was changed. {advice}", response=response
+            f"The Cachet token does not have permission to {operation}. Nothing was changed. {advice}",
+            response=response,
         )
     if not response.ok:
         return classify_error_response(response, operation, error_text)
@@ -37,7 +39,8 @@ def classify_response(
         _unwrap_attribute(dig(attributes, name)) != value for name, value in expected.items()
     ):
         return ambiguous_outcome(
-            f"Cachet answered {response.status}, but does not show what was asked for. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Cachet returned {response.status}, but the response does not show the requested change. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     return Outcome(
@@ -46,7 +49,7 @@ def classify_response(
 
 
 def format_state(state: str) -> str:
-    return state.replace("_", " ") or "in a state of its own"
+    return state.replace("_", " ") or "in an unrecognised state"
 
 
 def _unwrap_attribute(attribute: Any) -> Any:

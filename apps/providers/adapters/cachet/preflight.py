@@ -8,27 +8,27 @@ from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderErro
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 UNVERIFIED_PERMISSIONS_MESSAGE = (
-    "Cachet tells only when they are used whether the token has incidents.manage, incident-updates.manage and "
-    "components.manage."
+    "Token permissions cannot be verified until first use. Required: incidents.manage, "
+    "incident-updates.manage and components.manage."
 )
 
 
 def check_connection(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     try:
-        version = dig(get_json(access, "/version", subject="Cachet's version"), "data", "version")
+        version = dig(get_json(access, "/version", subject="The Cachet version"), "data", "version")
         token_finding = _check_token(access)
-        components = list(paginate(access, "/components", "The list of components"))
+        components = list(paginate(access, "/components", "The component list"))
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    findings = [Finding("ok", f"Cachet {sanitise_text(version)} answers.", "version"), token_finding]
+    findings = [Finding("ok", f"Connected to Cachet {sanitise_text(version)}.", "version"), token_finding]
     if token_finding.level == "error":
         return findings
     names = ", ".join(sanitise_text(get_name(component)) for component in components[:10])
     if components:
-        findings.append(Finding("ok", f"It has {len(components)} components: {names}.", "components"))
+        findings.append(Finding("ok", f"Components ({len(components)}): {names}.", "components"))
     else:
-        findings.append(Finding("warning", "It has no components, so their status cannot be set.", "components"))
+        findings.append(Finding("warning", "No components found, so component statuses cannot be set.", "components"))
     return [*findings, Finding("ok", UNVERIFIED_PERMISSIONS_MESSAGE, "rights")]
 
 
@@ -36,12 +36,14 @@ def _check_token(access: ConnectionConfig) -> Finding:
     """Validate the token by listing subscribers, the only read endpoint that requires authentication."""
     response = API.read(access, "/api/subscribers", {"per_page": 1})
     if response.status == 401:
-        return Finding("error", "Cachet does not know the token. Enter a valid one.", "sign-in")
+        return Finding("error", "Cachet rejected the API token. Enter a valid token.", "sign-in")
     if response.status == 403:
-        return Finding("ok", "Signed in; the token may not read subscribers, as it should be.", "sign-in")
+        return Finding("ok", "Authenticated. The token has no access to subscribers, as recommended.", "sign-in")
     if response.status == 404:
-        message = "This version of Cachet cannot be asked whether the token is good; it shows with the first change."
+        message = (
+            "This Cachet version does not support token validation. The token will be checked on the first change."
+        )
         return Finding("warning", message, "sign-in")
     if not response.ok:
-        raise API.build_read_error(access, response, "Whether the token is good")
-    return Finding("warning", "Signed in; the token may also read subscribers, which is not needed.", "sign-in")
+        raise API.build_read_error(access, response, "The token status")
+    return Finding("warning", "Authenticated. The token can also read subscribers, which is not required.", "sign-in")

@@ -42,7 +42,11 @@ class Cachet(StatusPageProvider):
     name = "Cachet"
     default_base_url = API.default_base_url
     credentials = (
-        Field("token", "API token", help="Abilities: incidents.manage, incident-updates.manage, components.manage."),
+        Field(
+            "token",
+            "API token",
+            help="Required abilities: incidents.manage, incident-updates.manage, components.manage.",
+        ),
     )
     actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)
     roles = ("status",)
@@ -61,16 +65,16 @@ class Cachet(StatusPageProvider):
         if call.action == "resolve":
             return _observe_resolution(access, call)
         if not attempt:  # an earlier step of this run may create the incident
-            return Observation(
-                ObservedState.OTHER, "Nothing has been written to the status page yet.", {"written": "no"}
-            )
+            return Observation(ObservedState.OTHER, "Not posted to the status page yet.", {"written": "no"})
         if call.action == "create":
             marked_resource = find_incident_by_marker(access, attempt.marker)
         else:
             incident = find_incident(access, call.parameters["incident"])
             marked_resource = find_update_by_marker(access, incident, attempt.marker) if incident else None
         if not marked_resource:
-            return Observation(ObservedState.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
+            return Observation(
+                ObservedState.OTHER, "No post from this step was found on the status page.", {"written": "no"}
+            )
         subject = "The incident is" if call.action == "create" else "The update is"
         return Observation(
             ObservedState.DESIRED,
@@ -89,7 +93,8 @@ class Cachet(StatusPageProvider):
         incident = read_status_page_prerequisite(lambda: find_incident(access, call.parameters["incident"]))
         if incident is None:
             message = (
-                f"The status page has no incident “{sanitise_text(call.parameters['incident'])}”. Nothing was sent."
+                f"Incident “{sanitise_text(call.parameters['incident'])}” not found on the status page. "
+                "Nothing was sent."
             )
             return rejected_outcome(message, needs_operator=True)
         return self._add_incident_update(access, call, attempt, incident)
@@ -112,7 +117,7 @@ class Cachet(StatusPageProvider):
             body["components"] = read_status_page_prerequisite(lambda: _serialize_components(access, component_states))
         response = API.mutate(access, attempt, "POST", "/api/incidents", body=body)
         name = sanitise_text(parameters["name"])
-        operation, success_message = f"open the incident “{name}”", f"Cachet opened “{name}”."
+        operation, success_message = f"create incident “{name}”", f"Created incident “{name}” in Cachet."
         return outcomes.classify_response(
             response,
             API.extract_error_text(access, response),
@@ -126,10 +131,10 @@ class Cachet(StatusPageProvider):
     ) -> Outcome:
         name = sanitise_text(get_name(incident))
         if call.action == "resolve":
-            status, operation, success_message = "resolved", f"resolve “{name}”", f"Cachet shows “{name}” as resolved."
+            status, operation, success_message = "resolved", f"resolve “{name}”", f"Resolved “{name}” in Cachet."
         else:
             status = call.parameters.get("status") or get_state_name(incident, INCIDENT_STATES) or "investigating"
-            operation, success_message = f"update “{name}”", f"Cachet added the update to “{name}”."
+            operation, success_message = f"update “{name}”", f"Posted an update to “{name}” in Cachet."
         message = append_marker(call.parameters["body"], attempt.marker)
         body: dict[str, Any] = {"status": INCIDENT_STATES[status], "message": message}
         response = API.mutate(access, attempt, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
@@ -144,7 +149,7 @@ class Cachet(StatusPageProvider):
         response = API.mutate(access, attempt, "PUT", f"/api/components/{int(str(page_component['id']))}", body=body)
         operation, success_message = (
             f"set {name} to {outcomes.format_state(state)}",
-            f"Cachet shows {name} as {outcomes.format_state(state)}.",
+            f"Set {name} to {outcomes.format_state(state)} in Cachet.",
         )
         return outcomes.classify_response(
             response,
@@ -165,7 +170,7 @@ def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observatio
     page_component = get_component(access, call.parameters["component"])
     state = get_state_name(page_component, COMPONENT_STATES)
     if not state:
-        return Observation(ObservedState.UNREADABLE, "Cachet does not tell the component's status.")
+        return Observation(ObservedState.UNREADABLE, "Cachet did not return the component's status.")
     observed_state = ObservedState.DESIRED if state == call.parameters["status"] else ObservedState.OTHER
     return Observation(
         observed_state,
@@ -177,11 +182,11 @@ def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observatio
 def _observe_resolution(access: ConnectionConfig, call: ActionCall) -> Observation:
     incident = find_incident(access, call.parameters["incident"])
     if incident is None:
-        message = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}” yet."
+        message = f"Incident “{sanitise_text(call.parameters['incident'])}” is not on the status page yet."
         return Observation(ObservedState.OTHER, message, {"resolved": "no"})
     state = get_state_name(incident, INCIDENT_STATES)
     if not state:
-        return Observation(ObservedState.UNREADABLE, "Cachet does not tell the incident's status.")
+        return Observation(ObservedState.UNREADABLE, "Cachet did not return the incident's status.")
     is_resolved = state == "resolved"
     message = f"“{sanitise_text(get_name(incident))}” is {outcomes.format_state(state)}."
     return Observation(

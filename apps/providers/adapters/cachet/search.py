@@ -13,7 +13,7 @@ from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-INCIDENT_LIST_SUBJECT = "The list of incidents"
+INCIDENT_LIST_SUBJECT = "The incident list"
 
 
 def append_marker(text: str, marker: str) -> str:
@@ -47,7 +47,7 @@ def find_update_by_marker(access: ConnectionConfig, incident: dict[str, Any], ma
     """Return the incident's update that contains the marker, or None. Raises ProviderError."""
     path = f"/incidents/{incident['id']}/updates"
     return next(
-        (update for update in paginate(access, path, "The updates of the incident") if has_marker(update, marker)), None
+        (update for update in paginate(access, path, "The incident's updates") if has_marker(update, marker)), None
     )
 
 
@@ -56,6 +56,7 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
 
     Raises ProviderError (AccessDeniedError if several unresolved incidents have the name).
     """
+    # Up to 18 digits always fit in a 64-bit ID.
     if id_or_name.isascii() and id_or_name.isdigit() and len(id_or_name) <= 18:
         body = get_json(access, f"/incidents/{id_or_name}", subject="The incident", or_none=True)
         if isinstance(dig(body, "data"), dict):
@@ -68,9 +69,10 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
     open_matches = [incident for incident in matches if get_state_name(incident, INCIDENT_STATES) != "resolved"]
     if len(open_matches) > 1:
         raise AccessDeniedError(
-            f"Several open incidents are called “{sanitise_text(id_or_name)}”. Give the incident's id instead."
+            f"Multiple open incidents are named “{sanitise_text(id_or_name)}”. Use the incident ID instead."
         )
-    return _if_valid_id(next(iter([*open_matches, *matches]), None))
+    candidates = open_matches or matches
+    return _if_valid_id(candidates[0] if candidates else None)
 
 
 def _if_valid_id(incident: dict[str, Any] | None) -> dict[str, Any] | None:

@@ -43,9 +43,9 @@ def get_json(access: ConnectionConfig, path: str, subject: str) -> Any:
 
 def count_users(access: ConnectionConfig) -> int:
     """Return the number of users. Raises ProviderError."""
-    total = dig(get_json(access, "/users/count", "The number of users"), "total_count")
+    total = dig(get_json(access, "/users/count", "The user count"), "total_count")
     if not isinstance(total, int) or isinstance(total, bool):
-        raise ProviderError("Clerk answered with something that is not a number of users.")
+        raise ProviderError("Clerk returned an invalid user count.")
     return total
 
 

@@ -6,7 +6,8 @@ from apps.providers.adapters.clerk.client import count_users, get_instance_type
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
 FULL_ACCESS_MESSAGE = (
-    "Clerk has no keys with fewer rights: this one may do everything in its instance, the portal only counts."
+    "This key has full access to the instance because Clerk does not offer restricted keys. The portal only "
+    "reads with it."
 )
 RATE_LIMITS = {"production": 1000, "development": 100}
 
@@ -20,11 +21,11 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
         user_count = count_users(access)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    findings = [Finding("ok", f"Signed in; the instance has {user_count} users.", "sign-in")]
+    findings = [Finding("ok", f"Authenticated. The instance has {user_count} users.", "sign-in")]
     if mismatch := get_instance_mismatch(access):
         findings.append(Finding("error", mismatch, "instance"))
     if rate_limit := RATE_LIMITS.get(get_instance_type(access)):
-        findings.append(Finding("ok", f"Clerk takes {rate_limit} requests in 10 seconds for this instance.", "limits"))
+        findings.append(Finding("ok", f"Rate limit for this instance: {rate_limit} requests per 10 seconds.", "limits"))
     return [*findings, Finding("warning", FULL_ACCESS_MESSAGE, "rights")]
 
 
@@ -33,4 +34,7 @@ def get_instance_mismatch(access: ConnectionConfig) -> str:
     expected, actual = access.settings.get("instance") or "", get_instance_type(access)
     if expected in ("", actual) or not actual:
         return ""
-    return f"The key is one of Clerk's {actual} instance, but the connection says {expected}. Enter the other key."
+    return (
+        f"This key is for the {actual} Clerk instance, but the connection is set to {expected}. Enter the "
+        f"{expected} key."
+    )

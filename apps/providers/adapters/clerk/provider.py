@@ -11,12 +11,14 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixScheme
 
 USERS_CHECK = Check(
     "users",
-    "The users can be read",
+    "User count is available",
     parameters=(
-        Parameter("at_least", "At least", kind="number", required=False, help="Fails when there are fewer users."),
+        Parameter(
+            "at_least", "Minimum users", kind="number", required=False, help="The check fails if there are fewer users."
+        ),
     ),
 )
-SIGNING_KEYS_CHECK = Check("signing_keys", "The keys that sessions are verified with can be read")
+SIGNING_KEYS_CHECK = Check("signing_keys", "Session signing keys are available")
 
 
 class Clerk(ReadOnlyProvider):
@@ -32,7 +34,7 @@ class Clerk(ReadOnlyProvider):
             required=False,
             kind="choice",
             choices=("production", "development"),
-            help="A key of the other instance fails the checks.",
+            help="Checks fail if the key belongs to a different instance.",
         ),
     )
     credentials = (
@@ -59,18 +61,18 @@ class Clerk(ReadOnlyProvider):
 def _check_user_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     user_count, minimum = count_users(access), call.parameters.get("at_least")
     passed = minimum is None or user_count >= minimum
-    expectation = "" if minimum is None else f"; wanted at least {minimum:g}"
-    message = f"Clerk answers with {user_count} users{expectation}."
+    expectation = "" if minimum is None else f"; expected at least {minimum:g}"
+    message = f"Clerk reports {user_count} users{expectation}."
     return CheckResult(passed, message, (("done" if passed else "failed", message),), value=float(user_count))
 
 
 def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
     keys = dig(get_json(access, "/jwks", "The signing keys"), "keys")
     if not isinstance(keys, list):
-        message = "Clerk answered with something that is not a set of keys."
+        message = "Clerk returned an invalid key set."
         return CheckResult(None, message, (("unknown", message),))
     if keys:
-        message = f"Clerk answers with {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
+        message = f"Clerk returned {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
         return CheckResult(True, message, (("done", message),))
-    message = "Clerk has no signing key, so no session can be verified."
+    message = "Clerk has no signing keys, so sessions cannot be verified."
     return CheckResult(False, message, (("failed", message),))

@@ -68,18 +68,18 @@ def query_points(
     )
     series, times, values = (dig(attributes, name) for name in ("series", "times", "values"))
     if not isinstance(series, list) or not isinstance(times, list) or not isinstance(values, list):
-        raise ProviderError(f"{subject} could not be read: Datadog answered with something that is no time series.")
+        raise ProviderError(f"{subject} could not be read: expected a time series in Datadog's response.")
     if len(series) > 1:
-        raise ProviderError(f"{subject} has {len(series)} series. Leave out “by {{…}}”, so that it has one.")
+        raise ProviderError(
+            f"{subject} returned {len(series)} series, but must return exactly one. Remove “by {{…}}” from the query."
+        )
     points = []
     for time_ms, value in zip(times, dig(values, 0) or [], strict=False):
         timestamp, point_value = parse_finite(time_ms), parse_finite(value)
         if timestamp is not None and point_value is not None:
             points.append((timestamp / 1000, point_value))
     if points and points[-1][0] < time_window.since:  # Datadog timestamps a point at its start
-        raise ProviderError(
-            f"{subject}: Datadog answers in points that are longer than the window. Choose a longer one."
-        )
+        raise ProviderError(f"{subject} has a rollup interval longer than the window. Use a longer window.")
     return [
         (timestamp, point_value)
         for timestamp, point_value in points
@@ -95,7 +95,8 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None, subject: 
     body = response.json()
     if dig(body, "status") == "error" or dig(body, "error") or dig(body, "errors"):
         raise ProviderError(
-            f"{subject} could not be read. Datadog says: “{API.extract_error_text(access, response) or 'an error'}”."
+            f"{subject} could not be read. Datadog error: "
+            f"“{API.extract_error_text(access, response) or 'unknown error'}”."
         )
     return body
 
@@ -107,12 +108,12 @@ def iter_events(access: ConnectionConfig, tag: str) -> Iterator[Any]:
     time_range = {"start": now - LOOK_BACK_SECONDS, "end": now + LOOK_AHEAD_SECONDS}
     for page in range(MAX_PAGES):
         query: Query = {**time_range, "tags": tag, "unaggregated": "true", "page": page}
-        page_events = dig(get_json(access, "/api/v1/events", query, "The events"), "events")
+        page_events = dig(get_json(access, "/api/v1/events", query, "Events"), "events")
         if not isinstance(page_events, list):
-            raise ProviderError("The events could not be read: Datadog answered with something that is not a list.")
+            raise ProviderError("Events could not be read: expected a list in Datadog's response.")
         new_events = [event for event in page_events if str(dig(event, "id") or event) not in seen_ids]
         if not new_events:
             return
         seen_ids.update(str(dig(event, "id") or event) for event in new_events)
         yield from new_events
-    raise ProviderError(f"There are more than {MAX_PAGES} pages of events; the rest was not read.")
+    raise ProviderError(f"Too many events: only the first {MAX_PAGES} pages were read.")

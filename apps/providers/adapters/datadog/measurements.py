@@ -31,13 +31,11 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     A service without failures reports no error points, which means 0. One that reports no requests has no data.
     """
     time_window = build_window(float(parameters["window_minutes"]))
-    hits = query_points(access, time_window, build_count_query(access, "hits", time_window), "The number of requests")
+    hits = query_points(access, time_window, build_count_query(access, "hits", time_window), "The request count")
     request_count = sum(value for _, value in hits)
     if not request_count or _is_stale(time_window, hits):
         return _build_no_data_result(check, parameters, time_window, hits)
-    errors = query_points(
-        access, time_window, build_count_query(access, "errors", time_window), "The number of failed requests"
-    )
+    errors = query_points(access, time_window, build_count_query(access, "errors", time_window), "The error count")
     value = 100 * sum(value for _, value in errors) / request_count
     return _build_result(check, parameters, value, time_window, hits, round(request_count))
 
@@ -52,7 +50,7 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
         access,
         time_window,
         f"p95:trace.{_get_operation(access)}{_build_scope(access)}.rollup({time_window.interval})",
-        "The p95",
+        "The p95 latency",
     )
     if not series or _is_stale(time_window, series):
         return _build_no_data_result(check, parameters, time_window, series)
@@ -90,7 +88,7 @@ def _get_name_setting(access: ConnectionConfig, setting: str, default: str = "")
     name = access.settings.get(setting) or default
     if not NAME_RE.fullmatch(name):
         raise ProviderError(
-            f"“{sanitise_text(name)}” cannot be a name in Datadog: use letters, digits, “_”, “.”, “/”, “-”."
+            f"Invalid Datadog name “{sanitise_text(name)}”: use only letters, digits, “_”, “.”, “/” and “-”."
         )
     return name
 
@@ -122,7 +120,7 @@ def _build_no_data_result(
         return evaluate_measurement(check, parameters, None, window_seconds=time_window.until - time_window.since)
     age_minutes = (time_window.until - series[-1][0]) / 60
     message = (
-        f"{check.title}: the newest figure in Datadog is {age_minutes:.0f} min old or counts nothing, "
-        "so nothing is known now."
+        f"{check.title}: no current data. The latest data point in Datadog is {age_minutes:.0f} min old or "
+        "has no requests."
     )
     return unknown_result(message)

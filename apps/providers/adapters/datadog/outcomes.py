@@ -15,10 +15,16 @@ def classify_event_response(response: Response, error_text: str) -> Outcome:
     event_id = dig(body, "event", "id_str") or dig(body, "event", "id")
     if dig(body, "status") != "ok" or not event_id:
         return ambiguous_outcome(
-            f"Datadog answered {response.status}, but not with the event. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Datadog returned {response.status}, but the response does not include the event. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
     url = str(dig(body, "event", "url") or "")
     evidence = {"event": str(event_id)}
     return Outcome(
-        OutcomeKind.SUCCEEDED, "Datadog took the event.", status=response.status, evidence=evidence, external_url=url
+        OutcomeKind.SUCCEEDED,
+        "Datadog accepted the event.",
+        status=response.status,
+        evidence=evidence,
+        external_url=url,
     )

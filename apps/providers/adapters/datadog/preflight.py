@@ -16,8 +16,8 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     try:
         if dig(get_json(access, "/api/v1/validate", None, "The API key"), "valid") is not True:
-            return [Finding("error", "Datadog says that the API key is not valid.", "api-key")]
-        findings = [Finding("ok", "The API key is valid; events can be posted.", "api-key")]
+            return [Finding("error", "Datadog rejected the API key as invalid.", "api-key")]
+        findings = [Finding("ok", "The API key is valid and can post events.", "api-key")]
         return [
             *findings,
             _check_metrics(access),
@@ -25,30 +25,34 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
             *check_webhook_secret(access.credentials, "Datadog"),
         ]
     except ProviderError as error:
-        return [Finding("error", f"{error} Is this the address of the keys' own Datadog site?", "api-key")]
+        return [
+            Finding(
+                "error", f"{error} Check that the API URL matches the Datadog site that issued the keys.", "api-key"
+            )
+        ]
 
 
 def _check_metrics(access: ConnectionConfig) -> Finding:
     time_window = build_window(LOOKBACK_MINUTES)
     try:
         hits = query_points(
-            access, time_window, measurements.build_count_query(access, "hits", time_window), "The number of requests"
+            access, time_window, measurements.build_count_query(access, "hits", time_window), "The request count"
         )
     except AccessDeniedError as error:
-        message = f"{error} The application key needs the scope “timeseries_query”."
+        message = f"{error} The application key needs the “timeseries_query” scope."
         return Finding("error", message, "timeseries_query")
     if not hits:
         message = (
-            f"There are no requests of the last {LOOKBACK_MINUTES} minutes. Look at service, environment and operation."
+            f"No requests found in the last {LOOKBACK_MINUTES} minutes. Check the service, environment and operation."
         )
         return Finding("warning", message, "requests")
-    return Finding("ok", "The service's requests can be read.", "timeseries_query")
+    return Finding("ok", "Request metrics are available for the service.", "timeseries_query")
 
 
 def _check_events(access: ConnectionConfig) -> Finding:
     try:
         next(iter_events(access, "rollback-portal:preflight"), None)
     except AccessDeniedError as error:
-        message = f"{error} Without “events_read” the portal posts events and cannot see whether they arrived."
+        message = f"{error} Without the “events_read” scope, events can be posted but not verified."
         return Finding("warning", message, "events_read")
-    return Finding("ok", "Events can be read.", "events_read")
+    return Finding("ok", "The application key can read events.", "events_read")

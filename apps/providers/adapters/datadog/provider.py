@@ -33,26 +33,28 @@ EVENT = Action(
     name="event",
     title="Post an event",
     parameters=(
-        Parameter("title", "Title", help=f"At most {MAX_TITLE_LENGTH} characters."),
-        Parameter("text", "Text", required=False, help="Markdown is not interpreted."),
+        Parameter("title", "Title", help=f"Up to {MAX_TITLE_LENGTH} characters."),
+        Parameter("text", "Text", required=False, help="Markdown is not supported."),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Nothing: the event stays in Datadog until it is too old.",
+    undo="Cannot be undone. The event remains in Datadog until its retention period ends.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=15,
 )
-QUERY = Parameter("query", "Metric query", help="With one series: avg:system.cpu.user{service:shop}.")
+QUERY = Parameter(
+    "query", "Metric query", help="Must return a single series, for example avg:system.cpu.user{service:shop}."
+)
 CHECKS = {
-    Check("error_rate", "Failed requests", (), "%", 60): measurements.measure_error_rate,
-    Check("latency_p95", "p95 of requests in the slowest minute", (), "ms", 60): measurements.measure_latency_p95,
+    Check("error_rate", "Error rate", (), "%", 60): measurements.measure_error_rate,
+    Check("latency_p95", "Peak p95 latency", (), "ms", 60): measurements.measure_latency_p95,
     Check(
         "value",
         "Metric",
         (
             QUERY,
-            Parameter("over", "Over the window", "choice", required=False, choices=tuple(measurements.AGGREGATORS)),
+            Parameter("over", "Aggregation", "choice", required=False, choices=tuple(measurements.AGGREGATORS)),
         ),
         "units",
         60,
@@ -67,15 +69,19 @@ class Datadog(Provider):
     name = "Datadog"
     default_base_url = API.default_base_url
     settings = (
-        Field("service", "Service", required=False, help="As its traces are tagged."),
+        Field("service", "Service", required=False, help="The service tag on your traces."),
         Field("env", "Environment", required=False, placeholder="production"),
         Field(
-            "operation", "Operation", required=False, help="Of the traces.", placeholder=measurements.DEFAULT_OPERATION
+            "operation",
+            "Operation",
+            required=False,
+            help="The trace operation name.",
+            placeholder=measurements.DEFAULT_OPERATION,
         ),
     )
     credentials = (
         Field("api_key", "API key"),
-        Field("app_key", "Application key", help="With timeseries_query and events_read."),
+        Field("app_key", "Application key", help="Requires the timeseries_query and events_read scopes."),
         WEBHOOK_SECRET,
     )
     # Webhooks are unsigned and the body comes from a user-defined template, so a delivery is identified by its bytes.
@@ -91,7 +97,7 @@ class Datadog(Provider):
             return errors
         limits = (("title", MAX_TITLE_LENGTH), ("text", MAX_TEXT_LENGTH))
         return [
-            f"“{name}” is longer than {max_length} characters."
+            f"“{name}” must be at most {max_length} characters."
             for name, max_length in limits
             if len(call.parameters.get(name) or "") > max_length
         ]
@@ -113,8 +119,8 @@ class Datadog(Provider):
             return Observation(ObservedState.OTHER, "Nothing has been sent to Datadog yet.", {"sent": "no"})
         tag = attempt.marker.lower()
         if any(tag in (dig(event, "tags") or []) for event in iter_events(access, tag)):
-            return Observation(ObservedState.DESIRED, "The event is in Datadog.", {"sent": "yes"})
-        return Observation(ObservedState.OTHER, "Datadog shows no event with our tag.", {"sent": "no"})
+            return Observation(ObservedState.DESIRED, "The event was found in Datadog.", {"sent": "yes"})
+        return Observation(ObservedState.OTHER, "No event from this step was found in Datadog.", {"sent": "no"})
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -133,4 +139,4 @@ class Datadog(Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """State that events cannot be removed."""
-        return ("Events stay in Datadog.",)
+        return ("Posted events remain in Datadog.",)

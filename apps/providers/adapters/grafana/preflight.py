@@ -8,7 +8,7 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 API = ApiClient("Grafana", "", lambda access: {})  # the health endpoint is public
 MISSING_SECRET_MESSAGE = (
-    "Without a webhook secret nothing that Grafana sends is believed. Enter one, and give it to its contact point."  # noqa: S105
+    "No webhook secret is set, so alerts are rejected. Set one here and in the Grafana contact point."  # noqa: S105
 )
 
 
@@ -20,7 +20,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         else [Finding("warning", MISSING_SECRET_MESSAGE, "webhook-secret")]
     )
     if not access.base_url:
-        message = "No address is given, so whether Grafana answers is not known. It can send its alerts all the same."
+        message = "No URL is set, so connectivity was not checked. Grafana can still send alerts."
         return [*findings, Finding("warning", message, "address")]
     try:
         return [*findings, _check_health(access)]
@@ -31,12 +31,12 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_health(access: ConnectionConfig) -> Finding:
     response = API.read(access, "/api/health")
     if not response.ok and response.status != 503:  # 503 means that its database is failing
-        raise API.build_read_error(access, response, "The health of Grafana")
+        raise API.build_read_error(access, response, "Grafana's health status")
     body = response.json()
     if not dig(body, "database"):
-        raise ProviderError("What answers at this address is not a Grafana: it does not tell its health.")
+        raise ProviderError("This URL is not a Grafana server: the response has no health status.")
     version = f" {sanitise_text(dig(body, 'version'))}" if dig(body, "version") else ""
     if dig(body, "database") != "ok":
-        message = f"Grafana{version} answers, but its database is “{sanitise_text(dig(body, 'database'))}”."
+        message = f"Grafana{version} is reachable, but its database status is “{sanitise_text(dig(body, 'database'))}”."
         return Finding("warning", message, "database")
-    return Finding("ok", f"Grafana{version} answers.", "address")
+    return Finding("ok", f"Connected to Grafana{version}.", "address")

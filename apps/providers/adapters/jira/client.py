@@ -34,6 +34,7 @@ PAGE_PATH_RE = re.compile(rf"/(?:{PAGE_PREFIX_PATTERN})(?:/|\Z).*")
 PROJECT_KEY_PATTERN = r"[A-Za-z][A-Za-z0-9_]{0,254}"
 ISSUE_KEY_RE = re.compile(rf"(?:.*[/=])?({PROJECT_KEY_PATTERN}-[1-9][0-9]{{0,9}})(?:[?#&].*)?\Z")
 BASIC_AUTH_KEY = "signs_in_with"  # encoded email:token, added to the credentials so that it is redacted
+MAX_LIST_ITEMS = 1000
 
 
 def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
@@ -66,7 +67,8 @@ def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
     email, token = settings.get("email", "").strip(), require_credential(config, "token", "Jira")
     if not email:
         raise NotSentError(
-            "Jira Cloud signs in by an e-mail address and its API token. Nothing was sent; enter the address."
+            "Jira Cloud requires the email address of the API token's owner. Nothing was sent. Add it to the "
+            "connection."
         )
     basic_auth = base64.b64encode(f"{email}:{token}".encode()).decode()
     return replace(config, credentials={**config.credentials, BASIC_AUTH_KEY: basic_auth})
@@ -93,7 +95,7 @@ def validate_issue_key(reference: Any) -> str:
     return (
         ""
         if parse_issue_key(reference)
-        else f"“{sanitise_text(reference)}” cannot be a Jira issue: write its key, such as PP-12."
+        else f"Invalid Jira issue “{sanitise_text(reference)}”: expected an issue key such as PP-12."
     )
 
 
@@ -112,18 +114,18 @@ def extract_error_text(access: ConnectionConfig, response: Response) -> str:
 
 def _get_error_hint(response: Response) -> str:
     if "captcha" in response.headers.get("x-authentication-denied-reason", "").lower():
-        return " Sign in to Jira in a browser once: it wants a captcha after wrong passwords."
+        return " Jira requires a CAPTCHA after failed sign-in attempts. Sign in to Jira in a browser to clear it."
     if response.status in (401, 403):
-        return " Check the token, the e-mail address it belongs to, and its rights in the project."
-    return " Jira also answers 404 for what the token may not see." if response.status == 404 else ""
+        return " Check the token, its owner's email address and their project permissions."
+    return " Jira also returns 404 if the token does not have access." if response.status == 404 else ""
 
 
 def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
     """Return the exception for a failed read of `subject`."""
     error_text = extract_error_text(access, response)
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 300 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
-    message = f"{subject} could not be read: Jira answered {response.status}.{detail}{_get_error_hint(response)}"
+    message = f"{subject} could not be read: Jira returned {response.status}.{detail}{_get_error_hint(response)}"
     return (AccessDeniedError if is_permanent else ProviderError)(message)
 
 
@@ -142,21 +144,21 @@ def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: 
         body = get_json(access, endpoint, {"startAt": offset, "maxResults": 100}, subject)
         items = next((dig(body, key) for key in list_keys if isinstance(dig(body, key), list)), None)
         if items is None:
-            raise ProviderError(f"Jira answered with something that is not a list when asked for {subject}.")
+            raise ProviderError(f"{subject} could not be read: expected a list in Jira's response.")
         yield from items
         offset += len(items)
         total = dig(body, "total")
-        if not items or not isinstance(total, int) or offset >= min(total, 1000):
+        if not items or not isinstance(total, int) or offset >= min(total, MAX_LIST_ITEMS):
             return
 
 
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
-    """Return the outcome of a write that Jira did not confirm. `operation` completes “asked to …”."""
+    """Return the outcome of a write that Jira did not confirm. `operation` is a verb phrase: "comment on PP-12"."""
     error_text = extract_error_text(access, response)
     if response.status in (401, 403, 404):
-        detail = f" It says: “{error_text}”." if error_text else ""
+        detail = f" Error: “{error_text}”." if error_text else ""
         message = (
-            f"Jira answered {response.status} when asked to {operation}.{detail} Nothing was "
+            f"Could not {operation}: Jira returned {response.status}.{detail} Nothing was "
             f"changed.{_get_error_hint(response)}"
         )
         return rejected_outcome(message, response=response)
@@ -174,7 +176,8 @@ def build_success(access: ConnectionConfig, response: Response, message: str, ke
 def build_unconfirmed(response: Response, expected: str) -> Outcome:
     """Return an unknown outcome for a 2xx response that lacks the expected resource."""
     return ambiguous_outcome(
-        f"Jira answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+        f"Jira returned {response.status}, but the response does not include {expected}. {UNKNOWN_EFFECT_MESSAGE}",
+        response,
     )
 
 

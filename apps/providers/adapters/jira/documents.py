@@ -60,17 +60,15 @@ def extract_text(node: Any) -> str:
 
 
 def parse_blocks(markdown: str) -> Iterator[Block]:
+    """Split Markdown into blocks. Consecutive lines of the same kind form one block."""
     for index, section in enumerate(re.split(r"^```.*$\n?", markdown.replace("\r\n", "\n"), flags=re.MULTILINE)):
-        if index % 2:
+        if index % 2:  # odd sections are between code fences
             yield Block("code", ((Span(section.rstrip("\n")),),))
             continue
         block_kind, lines = "", list[tuple[Span, ...]]()
-        for line in [*section.split("\n"), ""]:
+        for line in [*section.split("\n"), ""]:  # the extra blank line flushes the last block
             match = BLOCK_LINE_RE.fullmatch(line.strip())
-            line_kind = (
-                "" if not line.strip() else "text" if not match else "heading" if match["heading"] else "bullets"
-            )
-            line_kind = "numbers" if match and match["number"] else line_kind
+            line_kind = _classify_line(line, match)
             if lines and line_kind != block_kind:
                 yield Block(block_kind, tuple(lines))
                 lines = []
@@ -81,7 +79,17 @@ def parse_blocks(markdown: str) -> Iterator[Block]:
             block_kind = line_kind
 
 
+def _classify_line(line: str, match: re.Match[str] | None) -> str:
+    """Return the kind of block that a line belongs to, or "" for a blank line."""
+    if not match:
+        return "text" if line.strip() else ""
+    if match["heading"]:
+        return "heading"
+    return "numbers" if match["number"] else "bullets"
+
+
 def parse_spans(line: str) -> Iterator[Span]:
+    """Split a line into plain, code, bold and link spans."""
     end = 0
     for match in INLINE_RE.finditer(line):
         if match.start() > end:

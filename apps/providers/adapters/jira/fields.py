@@ -50,35 +50,32 @@ def get_project_key(access: ConnectionConfig) -> str:
     """Return the connection's project key. Raises AccessDeniedError if it is invalid."""
     key = access.settings.get("project", "")
     if not key.replace("_", "").isalnum() or not key[0].isalpha():
-        raise AccessDeniedError(f"“{sanitise_text(key)}” cannot be a Jira project: write its key, such as PP.")
+        raise AccessDeniedError(f"Invalid Jira project “{sanitise_text(key)}”: expected a project key such as PP.")
     return key
 
 
 def get_issue_type(access: ConnectionConfig) -> IssueType:
     """Return the issue type for new issues, with its fields. Raises AccessDeniedError if the project lacks it."""
     key, configured_name = get_project_key(access), access.settings.get("issue_type", "").strip()
-    subject = f"The kinds of issues of {key}"
+    subject = f"The issue types in {key}"
     issue_types = [
         candidate
         for candidate in paginate(access, _get_createmeta_path(key), "issueTypes", "values", subject=subject)
         if not dig(candidate, "subtask")
     ]
     types_by_name = {str(dig(candidate, "name")).casefold(): candidate for candidate in issue_types}
-    issue_type = (
-        types_by_name.get(configured_name.casefold())
-        if configured_name
-        else next(
-            (types_by_name[default_name] for default_name in DEFAULT_ISSUE_TYPES if default_name in types_by_name), None
-        )
-    )
-    issue_type = issue_type or (issue_types[0] if issue_types and not configured_name else None)
+    if configured_name:
+        issue_type = types_by_name.get(configured_name.casefold())
+    else:
+        default_types = [types_by_name[name] for name in DEFAULT_ISSUE_TYPES if name in types_by_name]
+        issue_type = next(iter(default_types or issue_types), None)
     if issue_type is None:
         available = (
             ", ".join(sanitise_text(dig(candidate, "name")) for candidate in issue_types)
-            or "none that the token may make"
+            or "none that this token can create"
         )
         raise AccessDeniedError(
-            f"{key} has no kind of issue called “{sanitise_text(configured_name)}”. It has: {available}."
+            f"Issue type “{sanitise_text(configured_name)}” not found in {key}. Available types: {available}."
         )
     type_id, name = str(dig(issue_type, "id")), sanitise_text(dig(issue_type, "name"))
     fields = paginate(
@@ -87,7 +84,7 @@ def get_issue_type(access: ConnectionConfig) -> IssueType:
         "fields",
         "values",
         "results",
-        subject=f"The fields of a {name}",
+        subject=f"The fields of issue type {name}",
     )
     return IssueType(type_id, name, {str(dig(field, "fieldId") or dig(field, "key")): field for field in fields})
 
@@ -96,18 +93,19 @@ def _get_createmeta_path(key: str) -> str:
     return f"/issue/createmeta/{key}/issuetypes"
 
 
-def get_configured_fields(access: ConnectionConfig, kind: IssueType) -> dict[str, Any]:
+def get_configured_fields(access: ConnectionConfig, issue_type: IssueType) -> dict[str, Any]:
     """Return the connection's extra field values by field ID. Raises AccessDeniedError for an unknown field."""
     configured: Any = access.settings.get("fields") or {}
-    ids_by_name = {str(dig(field, "name")).casefold(): name for name, field in kind.fields.items()}
+    ids_by_name = {str(dig(field, "name")).casefold(): name for name, field in issue_type.fields.items()}
     values = {}
     for name, value in configured.items():
-        field_id = name if name in kind.fields else ids_by_name.get(name.casefold())
+        field_id = name if name in issue_type.fields else ids_by_name.get(name.casefold())
         if field_id is None:
             raise AccessDeniedError(
-                f"A {kind.name} has no field “{sanitise_text(name)}”. Correct “fields” in the connection."
+                f"Field “{sanitise_text(name)}” not found on issue type {issue_type.name}. Check “Additional "
+                "fields” in the connection."
             )
-        values[field_id] = _coerce_field_value(value, dig(kind.fields[field_id], "schema"))
+        values[field_id] = _coerce_field_value(value, dig(issue_type.fields[field_id], "schema"))
     return values
 
 
@@ -131,6 +129,7 @@ def map_priority(issue_type: IssueType, level: str) -> dict[str, str] | None:
     name_match = next(
         (priority for priority in priorities if str(dig(priority, "name")).casefold() in PRIORITY_ALIASES[level]), None
     )
+    # Scale the level's rank to the length of the project's priority list.
     index = round(list(PRIORITY_ALIASES).index(level) * (len(priorities) - 1) / (len(PRIORITY_ALIASES) - 1))
     return {"id": str(dig(name_match or priorities[index], "id"))}
 
@@ -139,16 +138,16 @@ def resolve_assignee(access: ConnectionConfig, search_term: str) -> dict[str, st
     """Find exactly one assignable user by email or name. Raises AccessDeniedError otherwise."""
     search_param = "query" if is_cloud(access) else "username"
     query: Query = {"project": get_project_key(access), search_param: search_term, "maxResults": 10}
-    users = get_json(access, "/user/assignable/search", query, "The people of the project")
+    users = get_json(access, "/user/assignable/search", query, "The project's assignable users")
     if not isinstance(users, list):
-        raise ProviderError("Jira answered with something that is not a list of people.")
+        raise ProviderError("Jira returned an invalid user list.")
     name_fields = ("emailAddress", "displayName", "name")
     exact_matches = [
         user for user in users if search_term.casefold() in {str(dig(user, key)).casefold() for key in name_fields}
     ]
     matches = exact_matches or users  # Cloud hides emails but searches them
     if len(matches) != 1:
-        subject = "Several people" if matches else "Nobody"
-        raise AccessDeniedError(f"{subject} in the project can be meant by “{sanitise_text(search_term)}”.")
+        problem = "Multiple users in the project match" if matches else "No user in the project matches"
+        raise AccessDeniedError(f"{problem} “{sanitise_text(search_term)}”.")
     key = "accountId" if is_cloud(access) else "name"
     return {key: str(dig(matches, 0, key))}

@@ -37,9 +37,9 @@ def parse_issue_url(access: ConnectionConfig, url: str) -> str:
 
 def fetch_status(access: ConnectionConfig, key: str) -> IssueStatus:
     """Fetch an issue's current status. Raises ProviderError."""
-    status = _parse_status(get_json(access, f"/issue/{key}", {"fields": STATUS_FIELDS}, f"The issue {key}"))
+    status = _parse_status(get_json(access, f"/issue/{key}", {"fields": STATUS_FIELDS}, f"Issue {key}"))
     if status is None:
-        raise ProviderError(f"Jira answered with something that is not the issue {key}.")
+        raise ProviderError(f"Jira returned an invalid response for issue {key}.")
     return status
 
 
@@ -56,5 +56,7 @@ def _parse_status(issue: Any) -> IssueStatus | None:
     resolution = str(dig(issue, "fields", "resolution", "name") or "").replace("’", "'").lower()
     closed_at_text = dig(issue, "fields", "resolutiondate") or dig(issue, "fields", "statuscategorychangedate")
     closed_at = parse_timestamp(closed_at_text) if isinstance(closed_at_text, str) else None
-    status, closed = sanitise_text(dig(issue, "fields", "status", "name")), category == DONE_CATEGORY
-    return IssueStatus(key.upper(), status, closed, closed and resolution not in NOT_DONE_RESOLUTIONS, closed_at)
+    status = sanitise_text(dig(issue, "fields", "status", "name"))
+    is_closed = category == DONE_CATEGORY
+    is_done = is_closed and resolution not in NOT_DONE_RESOLUTIONS
+    return IssueStatus(key.upper(), status, is_closed, is_done, closed_at)

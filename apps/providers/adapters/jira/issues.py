@@ -42,12 +42,12 @@ RECENT_ISSUES_JQL = 'project = "{}" AND created >= -2d AND creator = currentUser
 
 def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     if attempt is None:
-        fields.get_issue_type(access)
+        fields.get_issue_type(access)  # raises if the project or issue type is not available
     issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
     if issue is None:
-        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
+        return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
     key = str(dig(issue, "key"))
-    summary = f"The issue {key} is there: {sanitise_text(dig(issue, 'fields', 'summary'))}."
+    summary = f"Issue {key} exists: {sanitise_text(dig(issue, 'fields', 'summary'))}."
     return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": get_issue_url(access, key)})
 
 
@@ -59,9 +59,9 @@ def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
         "fields": "summary,description",
         "maxResults": 100,
     }
-    issues = dig(get_json(access, endpoint, query, "The newest issues"), "issues")
+    issues = dig(get_json(access, endpoint, query, "Recent issues"), "issues")
     if not isinstance(issues, list):
-        raise ProviderError("Jira answered with something that is not a list of issues.")
+        raise ProviderError("Jira returned an invalid issue list.")
     return next((issue for issue in issues if marker in extract_text(dig(issue, "fields", "description"))), None)
 
 
@@ -70,15 +70,18 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     issue_type = read_prerequisite(partial(fields.get_issue_type, access))
     issue_fields = _build_issue_fields(access, call, attempt, issue_type)
     if missing := issue_type.list_missing_fields(issue_fields):
-        missing_text = f"{fields.get_project_key(access)} wants more of a {issue_type.name}: {', '.join(missing)}."
-        raise AccessDeniedError(f"{missing_text} Enter it as “fields” in the connection.")
+        missing_text = (
+            f"Missing required fields for issue type {issue_type.name} in {fields.get_project_key(access)}: "
+            f"{', '.join(missing)}."
+        )
+        raise AccessDeniedError(f"{missing_text} Set them under “Additional fields” in the connection.")
     response = API.mutate(access, attempt, "POST", build_api_path(access, "/issue"), body={"fields": issue_fields})
-    operation = f"make a {issue_type.name} in {fields.get_project_key(access)}"
+    operation = f"create a {issue_type.name} in {fields.get_project_key(access)}"
     if not response.ok:
         return build_failure(access, response, operation)
     if not (key := parse_issue_key(dig(response.json(), "key"))):
         return build_unconfirmed(response, "an issue")
-    message = f"Jira did it when asked to {operation}: it is {key}."
+    message = f"Created {issue_type.name} {key} in Jira."
     if params.get("status"):
         message += _set_initial_status(access, attempt, key, params["status"])
     return build_success(access, response, message, key)
@@ -128,8 +131,8 @@ def _set_initial_status(access: ConnectionConfig, attempt: AttemptContext, key: 
             return ""
         outcome = transitions.transition_issue(access, attempt, issue, target_status)
     except (ProviderError, PrerequisiteReadError) as error:
-        return f" Its status stays the first one: {error}"
-    return "" if outcome.kind is OutcomeKind.SUCCEEDED else f" Its status stays the first one: {outcome.message}"
+        return f" Could not set the initial status: {error}"
+    return "" if outcome.kind is OutcomeKind.SUCCEEDED else f" Could not set the initial status: {outcome.message}"
 
 
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -137,10 +140,10 @@ def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     query: Query = {"orderBy": "-created", "maxResults": 50}
     comments = dig(get_json(access, f"/issue/{key}/comment", query, f"The comments on {key}"), "comments")
     if not isinstance(comments, list):
-        raise ProviderError("Jira answered with something that is not a list of comments.")
+        raise ProviderError("Jira returned an invalid comment list.")
     if attempt is None or not any(attempt.marker in extract_text(dig(comment, "body")) for comment in comments):
-        return Observation(ObservedState.OTHER, f"The comment is not on {key} yet.", {"comment": "absent"})
-    return Observation(ObservedState.DESIRED, f"The comment is on {key}.", {"comment": "made"})
+        return Observation(ObservedState.OTHER, f"The comment has not been added to {key} yet.", {"comment": "absent"})
+    return Observation(ObservedState.DESIRED, f"The comment was added to {key}.", {"comment": "made"})
 
 
 def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -151,14 +154,14 @@ def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         return build_failure(access, response, f"comment on {key}")
     if not isinstance(comment_id := dig(response.json(), "id"), str):
         return build_unconfirmed(response, "a comment")
-    return build_success(access, response, f"Jira has the comment on {key}.", key, comment=comment_id)
+    return build_success(access, response, f"Added a comment to {key} in Jira.", key, comment=comment_id)
 
 
 def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     key, url = parse_issue_key(call.parameters["issue"]), call.parameters["url"]
-    links = get_json(access, f"/issue/{key}/remotelink", subject=f"The links of {key}")
+    links = get_json(access, f"/issue/{key}/remotelink", subject=f"The links on {key}")
     if not isinstance(links, list):
-        raise ProviderError("Jira answered with something that is not a list of links.")
+        raise ProviderError("Jira returned an invalid link list.")
     if any(dig(link, "object", "url") == url for link in links):
         return Observation(ObservedState.DESIRED, f"{key} has a link to {sanitise_text(url)}.", {"link": "there"})
     return Observation(ObservedState.OTHER, f"{key} has no link to {sanitise_text(url)} yet.", {"link": "absent"})
@@ -170,10 +173,10 @@ def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     body = {"globalId": f"rollback-portal={url}"[:255], "object": {"url": url, "title": call.parameters["title"]}}
     response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/remotelink"), body=body)
     if not response.ok:
-        return build_failure(access, response, f"link {key}")
+        return build_failure(access, response, f"add a link to {key}")
     if not isinstance(link_id := dig(response.json(), "id"), int):
         return build_unconfirmed(response, "a link")
-    return build_success(access, response, f"Jira has the link on {key}.", key, link=link_id)
+    return build_success(access, response, f"Added a link to {key} in Jira.", key, link=link_id)
 
 
 ACTION_HANDLERS = {

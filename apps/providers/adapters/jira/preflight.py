@@ -8,30 +8,32 @@ from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderErro
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 REQUIRED_PERMISSIONS = {
-    "CREATE_ISSUES": "make issues",
-    "ADD_COMMENTS": "comment",
+    "CREATE_ISSUES": "create issues",
+    "ADD_COMMENTS": "add comments",
     "LINK_ISSUES": "link issues",
-    "TRANSITION_ISSUES": "change a status",
+    "TRANSITION_ISSUES": "transition issues",
 }
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
-    edition = "Jira Cloud" if is_cloud(access) else "a Jira Data Center"
+    edition = "Jira Cloud" if is_cloud(access) else "Jira Data Center"
     try:
-        user = get_json(access, "/myself", subject="Who the token belongs to")
+        user = get_json(access, "/myself", subject="The token's user")
     except ProviderError as error:
-        hint = "leave the e-mail address empty for a Data Center" if is_cloud(access) else "the cloud wants one"
-        return [Finding("error", f"{error} This was asked as {edition}: {hint}.", "sign-in")]
-    findings = [Finding("ok", f"Signed in to {edition} as {sanitise_text(dig(user, 'displayName'))}.", "sign-in")]
+        hint = (
+            "For Data Center, leave the email address blank"
+            if is_cloud(access)
+            else "For Jira Cloud, enter an email address"
+        )
+        return [Finding("error", f"{error} The request was sent using {edition} authentication. {hint}.", "sign-in")]
+    findings = [Finding("ok", f"Authenticated with {edition} as {sanitise_text(dig(user, 'displayName'))}.", "sign-in")]
     try:
         key = fields.get_project_key(access)
-        project = get_json(access, f"/project/{key}", subject=f"The project {key}")
+        project = get_json(access, f"/project/{key}", subject=f"Project {key}")
         identifiers = {"id": str(dig(project, "id") or ""), "project": str(dig(project, "key") or "")}
         findings.append(
-            Finding(
-                "ok", f"The project {sanitise_text(dig(project, 'name'))} ({key}) is there.", "project", identifiers
-            )
+            Finding("ok", f"Found project {sanitise_text(dig(project, 'name'))} ({key}).", "project", identifiers)
         )
     except ProviderError as error:
         return [*findings, Finding("error", str(error), "project")]
@@ -41,15 +43,15 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_permissions(access: ConnectionConfig, key: str) -> list[Finding]:
     try:
         query = {"projectKey": key, "permissions": ",".join(REQUIRED_PERMISSIONS) if is_cloud(access) else None}
-        permissions = dig(get_json(access, "/mypermissions", query, "The rights in the project"), "permissions")
+        permissions = dig(get_json(access, "/mypermissions", query, "Project permissions"), "permissions")
     except ProviderError as error:
         return [Finding("warning", str(error), "rights")]
     missing = [
         label for name, label in REQUIRED_PERMISSIONS.items() if dig(permissions, name, "havePermission") is False
     ]
     if not missing:
-        return [Finding("ok", "The token may do all that the steps need.", "rights")]
-    return [Finding("warning", f"The token's user may not {', '.join(missing)} in {key}.", "rights")]
+        return [Finding("ok", "The token has all required permissions.", "rights")]
+    return [Finding("warning", f"The token's user is missing permissions in {key}: {', '.join(missing)}.", "rights")]
 
 
 def _check_issue_type(access: ConnectionConfig, key: str) -> list[Finding]:
@@ -61,7 +63,8 @@ def _check_issue_type(access: ConnectionConfig, key: str) -> list[Finding]:
         return [Finding("error", str(error), "issue-type")]
     if missing:
         message = (
-            f"{key} wants more of a {issue_type.name}: {', '.join(missing)}. Enter it as “fields” in the connection."
+            f"Missing required fields for issue type {issue_type.name} in {key}: {', '.join(missing)}. Set "
+            "them under “Additional fields” in the connection."
         )
         return [Finding("error", message, "fields")]
-    return [Finding("ok", f"A new issue is a {issue_type.name}.", "issue-type")]
+    return [Finding("ok", f"New issues are created with type {issue_type.name}.", "issue-type")]

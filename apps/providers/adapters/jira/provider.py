@@ -33,11 +33,11 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 HELP_TEXTS = trackers.TrackerHelpTexts(
     name="Jira",
-    issue="Its key, such as PP-12.",
-    assignee="The person's e-mail address or name in Jira.",
-    status="As the project calls it, such as In Progress.",
-    first_status="The workflow's first one when empty.",
-    labels="Spaces in them become “-”.",
+    issue="The issue key, such as PP-12.",
+    assignee="The user's email address or name in Jira.",
+    status="The status name in Jira, such as In Progress.",
+    first_status="Defaults to the workflow's initial status.",
+    labels="Spaces are replaced with “-”.",
 )
 SEARCH_DELAY_SECONDS = 15.0  # until a new issue is searchable
 
@@ -48,20 +48,20 @@ class Jira(Provider):
     slug = "jira"
     name = "Jira"
     settings = (
-        Field("project", "Project", help="Its key, as it stands before the number of an issue.", placeholder="PP"),
+        Field("project", "Project", help="The project key, such as PP for issue PP-12.", placeholder="PP"),
         Field(
             "email",
-            "E-mail address",
+            "Email address",
             required=False,
-            help="Jira Cloud only: of the person whose API token signs in. Leave it empty for a Data Center.",
+            help="Jira Cloud only: the email address of the API token's owner. Leave blank for Data Center.",
             kind="email",
         ),
-        Field("issue_type", "Kind of issue", required=False, help="As the project calls it; a task when empty."),
+        Field("issue_type", "Issue type", required=False, help="The issue type name in Jira. Defaults to Task."),
         Field(
             "fields",
-            "More fields",
+            "Additional fields",
             required=False,
-            help="What the project insists on for a new issue, by name or id.",
+            help="Values for fields that the project requires on new issues, by field name or ID.",
             placeholder='{"Team": "Portal"}',
             kind="json",
         ),
@@ -88,13 +88,15 @@ class Jira(Provider):
         if not errors and "issue" in call.parameters and (error := validate_issue_key(call.parameters["issue"])):
             errors.append(error)
         if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            errors.append("“url” must be a web address.")
+            errors.append("“url” must be an HTTP or HTTPS URL.")
         return errors
 
     def check_problems(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue key."""
-        errors = list(super().check_problems(call))
-        return errors or [error for error in [validate_issue_key(call.parameters["issue"])] if error]
+        if errors := list(super().check_problems(call)):
+            return errors
+        key_error = validate_issue_key(call.parameters["issue"])
+        return [key_error] if key_error else []
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
         """Check authentication, the project, permissions and required fields. Read-only."""

@@ -44,18 +44,18 @@ CATEGORY_BY_STATUS_NAME = {
 def get_issue(access: ConnectionConfig, name: Any) -> Any:
     """Fetch an issue with its status, project and type. Raises ProviderError."""
     key = parse_issue_key(name)
-    issue = get_json(access, f"/issue/{key}", {"fields": "status,project,issuetype"}, f"The issue {key}")
+    issue = get_json(access, f"/issue/{key}", {"fields": "status,project,issuetype"}, f"Issue {key}")
     if not isinstance(dig(issue, "key"), str) or not isinstance(dig(issue, "fields", "status", "id"), str):
-        raise ProviderError(f"Jira answered with something that is not the issue {key}.")
+        raise ProviderError(f"Jira returned an invalid response for issue {key}.")
     return issue
 
 
 def resolve_status(access: ConnectionConfig, issue: Any, status_name: str) -> Any:
     """Return the status that `status_name` refers to in the issue's workflow. Raises AccessDeniedError."""
     project, type_id = dig(issue, "fields", "project", "key"), dig(issue, "fields", "issuetype", "id")
-    issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses of {project}")
+    issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses in {project}")
     if not isinstance(issue_types, list):
-        raise ProviderError("Jira answered with something that is not a list of statuses.")
+        raise ProviderError("Jira returned an invalid status list.")
     statuses = (
         next((dig(issue_type, "statuses") for issue_type in issue_types if dig(issue_type, "id") == type_id), None)
         or []
@@ -71,7 +71,9 @@ def resolve_status(access: ConnectionConfig, issue: Any, status_name: str) -> An
         matches = matches[:1]  # never guess among done statuses: one may mean “cancelled”
     if len(matches) != 1:
         available = ", ".join(sanitise_text(dig(status, "name")) for status in statuses)
-        raise AccessDeniedError(f"{project} has no status “{sanitise_text(status_name)}”. It has: {available}.")
+        raise AccessDeniedError(
+            f"Status “{sanitise_text(status_name)}” not found in {project}. Available statuses: {available}."
+        )
     return matches[0]
 
 
@@ -98,7 +100,7 @@ def transition_issue(access: ConnectionConfig, attempt: AttemptContext, issue: A
     key, status_name = str(dig(issue, "key")), sanitise_text(dig(target_status, "name"))
     endpoint = f"/issue/{key}/transitions"
     body = read_prerequisite(
-        partial(get_json, access, endpoint, {"expand": "transitions.fields"}, f"The ways on from {key}")
+        partial(get_json, access, endpoint, {"expand": "transitions.fields"}, f"The transitions for {key}")
     )
     transitions = [
         candidate
@@ -108,29 +110,34 @@ def transition_issue(access: ConnectionConfig, attempt: AttemptContext, issue: A
     if not transitions:
         reachable = (
             ", ".join(sanitise_text(dig(candidate, "to", "name")) for candidate in dig(body, "transitions") or [])
-            or "nowhere"
+            or "none"
         )
         message = (
-            f"The workflow does not lead from “{sanitise_text(dig(issue, 'fields', 'status', 'name'))}” to "
-            f"“{status_name}”"
+            f"The workflow has no transition from “{sanitise_text(dig(issue, 'fields', 'status', 'name'))}” "
+            f"to “{status_name}”"
         )
-        return rejected_outcome(f"{message}, only to: {reachable}. {key} was not changed.", needs_operator=True)
+        return rejected_outcome(
+            f"{message}. Available statuses: {reachable}. {key} was not changed.", needs_operator=True
+        )
     options = [(candidate, *_fill_required_fields(candidate)) for candidate in transitions]
+    # Choose the transition with the fewest missing fields.
     transition, fields, missing = min(options, key=lambda candidate: len(candidate[2]))
     if missing:
         message = (
-            f"To set {key} to “{status_name}”, Jira wants more to be entered: {', '.join(missing)}. "
-            "Nothing was changed."
+            f"Could not move {key} to “{status_name}”. Missing required fields: {', '.join(missing)}. Nothing "
+            "was changed."
         )
-        return rejected_outcome(f"{message} Do it in Jira, then adopt this step.", needs_operator=True)
+        return rejected_outcome(
+            f"{message} Change the status in Jira, then mark this step as done.", needs_operator=True
+        )
     payload = {"transition": {"id": str(dig(transition, "id"))}, **({"fields": fields} if fields else {})}
     response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
     if response.status == 204:
-        return build_success(access, response, f"Jira set {key} to “{status_name}”.", key)
+        return build_success(access, response, f"Moved {key} to “{status_name}” in Jira.", key)
     return (
         build_unconfirmed(response, f"the status “{status_name}”")
         if response.ok
-        else build_failure(access, response, f"set {key} to “{status_name}”")
+        else build_failure(access, response, f"move {key} to “{status_name}”")
     )
 
 

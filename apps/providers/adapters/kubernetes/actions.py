@@ -10,35 +10,34 @@ TEMPLATE_PARAMETER = Parameter(
     "template",
     "Pod template",
     required=False,
-    help="Left empty: the plan writes down the fingerprint of what the revision runs, so that an approval can never "
-    "come to mean another one.",
+    help="Leave blank. The plan records the revision's fingerprint so that only the approved template is deployed.",
 )
 DELETES = Parameter(
     "deletes",
     "Objects to delete",
     kind="list",
     required=False,
-    help="Leave empty: the plan of a Helm release lists the objects that the step deletes.",
+    help="Leave blank. For a Helm release, the plan lists the objects that this step deletes.",
 )
 UNDO_DELETES = Parameter(
     "undo_deletes",
     "Objects to delete on undo",
     kind="list",
     required=False,
-    help="Leave empty: the plan of a Helm release lists the objects that undoing the step deletes.",
+    help="Leave blank. For a Helm release, the plan lists the objects that are deleted if this step is undone.",
 )
 ROLLBACK = Action(
     name="rollback",
-    title="Roll the workload back to a revision",
+    title="Roll back the workload to a revision",
     parameters=(
-        Parameter("deployment", "Revision", help="A number of `kubectl rollout history` that the cluster still keeps."),
+        Parameter("deployment", "Revision", help="A revision number from `kubectl rollout history`."),
         TEMPLATE_PARAMETER,
         DELETES,
         UNDO_DELETES,
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Roll forward to the revision that ran before; the cluster keeps it.",
+    undo="Roll forward to the revision that was running before. The cluster retains it.",
     usual_seconds=45,
     gives_up_seconds=180,  # playbooks state durations; a step with slower pods overrides this
     settle_seconds=2,
@@ -49,37 +48,37 @@ ROLLBACK = Action(
 PROMOTE = replace(
     ROLLBACK,
     name="promote",
-    title="Roll forward to a revision of the workload",
-    undo="Roll back to the revision that ran before; the cluster keeps it.",
+    title="Roll forward the workload to a revision",
+    undo="Roll back to the revision that was running before. The cluster retains it.",
     inverse="rollback",
 )
 DELETE_STALE_PODS = Action(
     name="cut_off_pages",
-    title="End what is left of a revision",
-    parameters=(Parameter("deployment", "Revision", help="The revision whose last pods are to go."),),
+    title="Terminate a revision's remaining pods",
+    parameters=(Parameter("deployment", "Revision", help="The revision whose pods should be terminated."),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Nothing has to be undone: the workload is set to another revision.",
+    undo="No undo needed. The workload uses a different revision.",
     usual_seconds=10,
     gives_up_seconds=30,
 )
 RESTART = Action(
     name="restart",
-    title="Restart the pods of the workload",
+    title="Restart the workload's pods",
     parameters=(),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Nothing has to be undone: the new pods run the same revision.",
+    undo="No undo needed. The new pods run the same revision.",
     usual_seconds=45,
     gives_up_seconds=600,
 )
 SCALE = Action(
     name="scale",
-    title="Change how many pods the workload has",
-    parameters=(Parameter("replicas", "Pods", kind="number", help="0 stops the workload."),),
+    title="Scale the workload",
+    parameters=(Parameter("replicas", "Replicas", kind="number", help="Set to 0 to stop the workload."),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Scale it to the number that it had before.",
+    undo="Scale back to the previous replica count.",
     usual_seconds=30,
     gives_up_seconds=600,
     inverse="scale",
@@ -91,7 +90,7 @@ PAUSE_ROLLOUT = Action(
     parameters=(),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Go on with the rollout.",
+    undo="Resume the rollout.",
     usual_seconds=2,
     gives_up_seconds=60,
     inverse="resume_rollout",
@@ -100,9 +99,9 @@ PAUSE_ROLLOUT = Action(
 RESUME_ROLLOUT = replace(
     PAUSE_ROLLOUT,
     name="resume_rollout",
-    title="Go on with the rollout",
+    title="Resume the rollout",
     risk=Risk.DISRUPTIVE,
-    undo="Pause the rollout. Pods that are replaced by then stay so: roll back to have the old ones.",
+    undo="Pause the rollout. To restore pods that were already replaced, roll back.",
     usual_seconds=45,
     gives_up_seconds=600,
     inverse="pause_rollout",
@@ -110,21 +109,23 @@ RESUME_ROLLOUT = replace(
 )
 RESTORE_CONFIGURATION = Action(
     name="put_configuration_back",
-    title="Put a ConfigMap or Secret back",
+    title="Restore a ConfigMap or Secret",
     parameters=(
-        Parameter("configuration", "Settings", help="configmap/NAME or secret/NAME in the namespace."),
+        Parameter(
+            "configuration", "ConfigMap or Secret", help="configmap/NAME or secret/NAME, in the connection's namespace."
+        ),
         Parameter(
             "copy",
-            "Copy",
+            "Source copy",
             required=False,
-            help="Another object of that kind, which has the earlier content. Left empty: what was last applied with "
-            "kubectl, where it was changed by hand since, else the newest copy that such a step has kept.",
+            help="An object of the same kind to restore from. Defaults to the last `kubectl apply` if the "
+            "ConfigMap was edited manually since then, otherwise to the latest backup made by this action.",
         ),
-        Parameter("version", "Version of the copy", required=False, help="Left empty: the plan writes it down."),
+        Parameter("version", "Source version", required=False, help="Leave blank. The plan records the version."),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Use the same step with the copy that this one has kept: its name ends with “-before-” and the run.",
+    undo="Run this step again from its backup, whose name ends with “-before-” and the run reference.",
     usual_seconds=2,
     gives_up_seconds=60,
 )

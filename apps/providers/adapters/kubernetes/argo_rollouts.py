@@ -72,7 +72,7 @@ def get_stall_reasons(rollout: Workload) -> dict[str, str]:
         sanitise_text(_get_status_field(rollout, "message") or "no reason given"),
     )
     if phase == "Paused":
-        message += f". Type `kubectl argo rollouts promote {rollout.ref.name}` to go on"
+        message += f". Run `kubectl argo rollouts promote {rollout.ref.name}` to continue"
     return {phase: f"{phase}: {message}."} if rollout.is_observed and phase in ("Paused", "Degraded") else {}
 
 
@@ -81,11 +81,11 @@ def get_hold_reason(rollout: Workload) -> str:
     if rollout.ref.kind is not ROLLOUT:
         return ""
     if rollout.paused:
-        return "Its rollout is paused."
+        return "The rollout is paused."
     if is_aborted(rollout):
-        return "Its release was aborted."
+        return "The rollout was aborted."
     return (
-        "It goes there step by step."
+        "The rollout is still progressing through its steps."
         if is_in_progress(rollout) and not _get_status_field(rollout, "promoteFull")
         else ""
     )
@@ -95,7 +95,7 @@ def abort(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) 
     """Send all traffic back to the stable revision. Return None if no release is in progress."""
     if rollout.ref.kind is not ROLLOUT or not is_in_progress(rollout) or is_aborted(rollout):
         return None
-    return _patch_status(access, attempt, rollout, {"abort": True}, f"The release of {rollout.ref} is aborted.")
+    return _patch_status(access, attempt, rollout, {"abort": True}, f"Aborted the rollout of {rollout.ref}.")
 
 
 def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) -> Outcome:
@@ -107,10 +107,13 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
         ]
         response = client.patch(access, attempt, rollout.ref.path, operations)
         if not response.ok:
-            return outcomes.build_failure(access, response, f"go on with {rollout.ref}")
-    commands = {"abort": (is_aborted(rollout), False), "promoteFull": (is_in_progress(rollout), True)}
-    status_updates = {name: value for name, (needed, value) in commands.items() if needed}
-    message = f"{rollout.ref} goes there without steps."
+            return outcomes.build_failure(access, response, f"resume {rollout.ref}")
+    status_updates = {}
+    if is_aborted(rollout):
+        status_updates["abort"] = False
+    if is_in_progress(rollout):
+        status_updates["promoteFull"] = True
+    message = f"Fully promoting {rollout.ref}, skipping the remaining steps."
     return (
         _patch_status(access, attempt, rollout, status_updates, message)
         if status_updates
@@ -152,11 +155,12 @@ def _patch_status(
     operations += [{"op": "add", "path": f"/status/{name}", "value": value} for name, value in status_updates.items()]
     response = client.patch(access, attempt, f"{rollout.ref.path}/status", operations)
     if not response.ok:
-        return outcomes.build_failure(access, response, f"change the status of {rollout.ref}")
+        return outcomes.build_failure(access, response, f"update the status of {rollout.ref}")
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
 
 def _build_test_operation(rollout: Workload, path: str) -> dict[str, Any]:
+    """Return a JSON Patch precondition that the value at `path` is unchanged since the Rollout was read."""
     return {"op": "test", "path": path, "value": dig(rollout.body, *path.split("/")[1:])}
 
 

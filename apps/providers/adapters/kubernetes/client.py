@@ -33,11 +33,15 @@ def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
 
 
 def _build_route(access: ConnectionConfig) -> Route:
+    """Return the connection's CA certificate and egress policy.
+
+    The in-cluster API server is allowed only when the pod's own service account is used (see `resolve_config`).
+    """
     certificate = str(access.credentials.get("certificate") or "")
     try:
         ca_certificate = certificates.extract_ca_pem(certificate) if certificate.strip() else ""
     except certificates.InvalidCertificateError as error:
-        raise NotSentError(f"{error} Nothing was sent; enter it in the connection.") from None
+        raise NotSentError(f"{error} Nothing was sent. Update the certificate in the connection.") from None
     cluster_endpoint = get_in_cluster_endpoint()
     allowed_endpoint = (
         cluster_endpoint
@@ -66,8 +70,8 @@ def resolve_config(access: ConnectionConfig) -> ConnectionConfig:
     cluster_endpoint = get_in_cluster_endpoint()
     if cluster_endpoint is None:
         raise NotSentError(
-            "The connection has no address and no token, and the portal does not run in a cluster. Nothing was sent; "
-            "enter the address of the API server and the token of a service account."
+            "The connection has no API URL or token, and the portal is not running in a cluster. Nothing was "
+            "sent. Enter the API server URL and a service account token."
         )
     try:
         token, ca_certificate = (
@@ -76,7 +80,7 @@ def resolve_config(access: ConnectionConfig) -> ConnectionConfig:
         )
     except OSError as error:
         raise NotSentError(
-            f"What Kubernetes gives this pod cannot be read ({error.strerror}). Nothing was sent."
+            f"Could not read the pod's service account credentials ({error.strerror}). Nothing was sent."
         ) from None
     return replace(
         access,
@@ -94,7 +98,7 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None = None, **
 
 
 def read_optional(access: ConnectionConfig, path: str) -> Any:
-    """Return the object at `path`, or None on a 404. Raises ProviderError, or Denied if a retry will not help."""
+    """Return the object at `path`, or None on a 404. Raises ProviderError (AccessDeniedError if permanent)."""
     response = send_read(access, path)
     if response.status == 404:
         return None
@@ -162,8 +166,7 @@ def require_valid_name(value: Any, description: str) -> str:
     name = str(value or "").strip()
     if not re.fullmatch(rf"[a-z0-9]([a-z0-9.-]{{0,{MAX_NAME_LENGTH - 2}}}[a-z0-9])?", name):
         raise ProviderError(
-            f"“{sanitise_text(name)}” cannot be {description}: Kubernetes knows lower-case letters, digits, "
-            "“-” and “.” only."
+            f"“{sanitise_text(name)}” is not valid as {description}. Use only lowercase letters, digits, “-” and “.”."
         )
     return name
 
@@ -174,6 +177,6 @@ def _build_url(endpoint: tuple[str, int]) -> str:
 
 
 def _describe_path(path: str) -> str:
-    """Describe an API path for messages, such as “deployments web in the namespace shop”."""
+    """Describe an API path for messages, such as “deployments web in namespace shop”."""
     segments = path.partition("/namespaces/")[2].split("/")
-    return f"{' '.join(segments[1:])} in the namespace {segments[0]}" if segments[1:] else path
+    return f"{' '.join(segments[1:])} in namespace {segments[0]}" if segments[1:] else path

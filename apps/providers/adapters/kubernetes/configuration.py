@@ -81,13 +81,13 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
             if old_values.get(key) != current.content[section].get(key)
         }
     )
-    source_text = (
-        "what was last applied with kubectl"
-        if restore_source.name == LAST_APPLIED
-        else f"the content of {restore_source.name}"
+    source_text = "the last kubectl apply" if restore_source.name == LAST_APPLIED else f"{restore_source.name}"
+    summary = (
+        f"{current.name} will be restored from {source_text}. Changed keys: {', '.join(changed_keys[:20]) or 'none'}."
     )
-    summary = f"{current.name} gets back {source_text}. It changes: {', '.join(changed_keys[:20]) or 'nothing'}."
-    restart_warning = f"Pods keep what they read when they started: let a step with “{RESTART.name}” follow."
+    restart_warning = (
+        f"Running pods keep the configuration they read at startup. Add a “{RESTART.name}” step after this one."
+    )
     return ResolvedParameters(
         {"copy": restore_source.name, "version": restore_source.version},
         (("ok", summary), ("warning", restart_warning)),
@@ -98,7 +98,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """Report whether the object has the source's content."""
     current = _read_object(access, call.parameters["configuration"])
     is_restored = current.content == _resolve_source(access, call, current).content
-    summary = f"{current.name} {'has' if is_restored else 'does not have'} the earlier content."
+    summary = f"{current.name} {'matches' if is_restored else 'does not match'} the content to restore."
     return Observation(
         ObservedState.DESIRED if is_restored else ObservedState.OTHER,
         summary,
@@ -113,6 +113,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     current = _read_object(access, call.parameters["configuration"])
     source = _resolve_source(access, call, current)
     suffix = re.sub("[^a-z0-9]+", "-", (attempt.run or attempt.marker).lower()).strip("-")
+    # Truncated to fit Kubernetes' limits: 253 characters for a name, 63 for a label value.
     backup_name = f"{current.name[:180]}-before-{suffix[:60]}"
 
     def create_backup() -> Outcome | None:
@@ -125,10 +126,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         if response.status == 409:  # created by an earlier attempt
             return None
         if not response.ok:
-            return outcomes.build_failure(access, response, f"keep a copy of {current.name}")
-        return Outcome(
-            OutcomeKind.SUCCEEDED, f"What {current.name} held is kept as {backup_name}.", status=response.status
-        )
+            return outcomes.build_failure(access, response, f"back up {current.name}")
+        return Outcome(OutcomeKind.SUCCEEDED, f"Backed up {current.name} as {backup_name}.", status=response.status)
 
     def restore_content() -> Outcome:
         response = client.patch(
@@ -141,8 +140,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             ],
         )
         if not response.ok:
-            return outcomes.build_failure(access, response, f"put {current.name} back")
-        return Outcome(OutcomeKind.SUCCEEDED, f"{current.name} has its earlier content.", status=response.status)
+            return outcomes.build_failure(access, response, f"restore {current.name}")
+        return Outcome(OutcomeKind.SUCCEEDED, f"Restored {current.name}.", status=response.status)
 
     return outcomes.run_in_sequence(create_backup, restore_content)
 
@@ -164,7 +163,7 @@ def _read_object(access: ConnectionConfig, reference: Any) -> ConfigObject:
     kind, slash, name = str(reference).strip().partition("/")
     plural = RESOURCE_PLURALS.get(kind.lower().removesuffix("s"))
     if not slash or plural is None:
-        raise ProviderError(f"“{sanitise_text(reference)}” names no settings. Write configmap/NAME or secret/NAME.")
+        raise ProviderError(f"Invalid reference “{sanitise_text(reference)}”: expected configmap/NAME or secret/NAME.")
     namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
     collection_path = f"/api/v1/namespaces/{namespace}/{plural}"
     return ConfigObject(
@@ -185,9 +184,8 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigO
         source = _find_latest_backup(access, current)
     if source is None:
         raise ProviderError(
-            f"The cluster has no earlier content of {current.name}. Name another object that has it as “copy”, "
-            "or apply "
-            "the earlier file."
+            f"No previous version of {current.name} found in the cluster. Set “copy” to an object that holds "
+            "it, or apply the previous manifest."
         )
     if approved_version and approved_version != source.version:
         raise ProviderError(f"{source.name} has changed since the plan was approved. Propose a new rollback.")

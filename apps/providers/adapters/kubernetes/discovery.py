@@ -36,9 +36,8 @@ def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]
         _build_resource(kind, workload, endpoints.get(str(dig(workload, "metadata", "namespace")), []))
         for kind, workload in user_workloads
     ]
-    return sorted(resources, key=lambda resource: (not resource.url, resource.name, resource.qualifier))[
-        :MAX_DISCOVERED_RESOURCES
-    ]
+    resources.sort(key=lambda resource: (not resource.url, resource.name, resource.qualifier))  # public ones first
+    return resources[:MAX_DISCOVERED_RESOURCES]
 
 
 def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> list[Any]:
@@ -49,7 +48,7 @@ def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> list[Any]:
         return list(dig(cluster_response.json(), "items") or [])
     try:
         if cluster_response.status != 403:
-            raise client.API.build_read_error(client.resolve_config(access), cluster_response, "The list of workloads")
+            raise client.API.build_read_error(client.resolve_config(access), cluster_response, "The workload list")
         return client.list_items(
             access, f"{kind.api_path}/namespaces/{_get_token_namespace(access)}/{kind.plural}", query
         )
@@ -70,8 +69,8 @@ def _get_token_namespace(access: ConnectionConfig) -> str:
     name = dig(claims, "kubernetes.io", "namespace") or dig(claims, "kubernetes.io/serviceaccount/namespace")
     if not name:
         raise ProviderError(
-            "The token may not list the workloads of the cluster, and is not that of a service account. Make the "
-            "connection under Connections, where its namespace and workload can be entered."
+            "This token cannot list the cluster's workloads and is not a service account token. Add the "
+            "connection under Connections and enter the namespace and workload manually."
         )
     return client.require_valid_name(name, "a namespace")
 

@@ -58,12 +58,14 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Record the revision's fingerprint and what the step deletes and suspends. Raises ProviderError."""
     if call.parameters.get(DELETES.name) or call.parameters.get(UNDO_DELETES.name):
         return ResolvedParameters(
-            refusals=[f"The plan fills in “{DELETES.name}” and “{UNDO_DELETES.name}”. Leave them empty."]
+            refusals=[f"Leave “{DELETES.name}” and “{UNDO_DELETES.name}” blank. The plan sets them."]
         )
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     target = _resolve_target(call, history)
-    findings = [("ok", f"Revision {target.number} of the release {ref.name} is {target.chart} with {target.image}.")]
+    findings = [
+        ("ok", f"Revision {target.number} of release {ref.name} uses chart {target.chart} and image {target.image}.")
+    ]
     if hooks := helm_records.list_hooks(helm_records.get_record(access, ref, target.number), ROLLBACK_HOOKS):
         message = (
             f"This step does not run the chart's rollback hooks ({', '.join(hooks)}). If you need them, run "
@@ -102,16 +104,18 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 def _observe_release(
     access: ConnectionConfig, ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]
 ) -> Observation:
-    """Say which revision Helm has deployed, and whether the workload still runs it."""
+    """Report which revision Helm has deployed, and whether the workload still runs it."""
     target, deployed = _resolve_target(call, history), find_deployed(history)
-    runs = get_running_image(access, ref, deployed) if deployed else ""
-    changed = f" But {deployed.workload} runs {runs}." if deployed and runs and runs != deployed.image else ""
-    unfinished = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
+    running_image = get_running_image(access, ref, deployed) if deployed else ""
+    drift_note = ""
+    if deployed and running_image and running_image != deployed.image:
+        drift_note = f" However, {deployed.workload} is running {running_image}."
+    status_note = f" Revision {history[0].number} is {history[0].status}." if history[0] is not deployed else ""
     revision_text = f"revision {deployed.number} ({deployed.version})" if deployed else "no revision"
-    reached = deployed is not None and deployed.fingerprint == target.fingerprint and not changed and not unfinished
+    reached = deployed is not None and deployed.fingerprint == target.fingerprint and not drift_note and not status_note
     return Observation(
         ObservedState.DESIRED if reached else ObservedState.OTHER,
-        f"Helm has deployed {revision_text} of {ref.name}.{changed}{unfinished}",
+        f"Helm has deployed {revision_text} of {ref.name}.{drift_note}{status_note}",
         {"template": deployed.fingerprint if deployed else ""},
         {"revision": get_stable_reference(deployed, history) if deployed else ""},
         datetime.now(UTC),
@@ -151,7 +155,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     outcome = outcomes.run_in_sequence(*changes)
     if outcome.kind is not OutcomeKind.SUCCEEDED or not not_deleted:
         return outcome
-    message = f"{outcome.message} Not deleted, because the approved plan does not list them: {', '.join(not_deleted)}."
+    message = f"{outcome.message} Not deleted (not in the approved plan): {', '.join(not_deleted)}."
     return replace(outcome, message=message, evidence={**outcome.evidence, "not_deleted": not_deleted})
 
 
@@ -184,16 +188,15 @@ def _deploy(
         failed = _run_operations(attempt, operations)
         if failed and failed.kind is OutcomeKind.REJECTED and not failed.retryable:
             helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failed.message}")
-        marks = [(revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED] + [
-            (number, DEPLOYED)
-        ]
+        status_changes = [(revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED]
+        status_changes.append((number, DEPLOYED))
         return failed or outcomes.run_in_sequence(
-            *(_build_status_update(access, attempt, ref, *mark) for mark in marks)
+            *(_build_status_update(access, attempt, ref, *change) for change in status_changes)
         )
     except (ResponseLostError, InvalidResponseError):
         raise
     except ProviderError as error:
-        message = f"The release {ref.name} is between two revisions: {error} The next try goes on from there."
+        message = f"Release {ref.name} is only partly updated: {error} The next attempt continues from this point."
         return Outcome(OutcomeKind.REJECTED, message, retryable=True)
 
 
@@ -203,7 +206,10 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     history = helm_records.list_revisions(access, ref)
     target, deployed = _resolve_target(call, history), find_deployed(history)
     if deployed is None or deployed.fingerprint != target.fingerprint:
-        message = f"Helm has deployed another revision of {ref.name} since: {deployed.number if deployed else 'none'}."
+        message = (
+            f"The deployed revision of {ref.name} has changed since this step ran. Current revision: "
+            f"{deployed.number if deployed else 'none'}."
+        )
         return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
     results = [
         rollout.verify_pods(
@@ -223,7 +229,7 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     readings = tuple(reading for result in results for reading in result.readings)
     if worst:
         return Verification(worst.proof, worst.message, readings)
-    message = f"Everything of revision {target.number} of {ref.name} is there, and its pods are ready."
+    message = f"Revision {target.number} of {ref.name} is deployed and its pods are ready."
     return Verification(VerificationStatus.SATISFIED, message, readings or (("done", message),))
 
 
@@ -239,7 +245,7 @@ def _observe_stale_pods(
         else []
     )
     stale_count = sum(rollout.get_progress(workload).outdated for workload in deployed_workloads)
-    summary = f"{stale_count or 'No'} pods of an earlier revision of {ref.name} are left."
+    summary = f"{stale_count or 'No'} pods remain from earlier revisions of {ref.name}."
     return Observation(
         ObservedState.OTHER if stale_count else ObservedState.DESIRED,
         summary,
@@ -250,7 +256,7 @@ def _observe_stale_pods(
 
 def _wait_for_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Send nothing: Kubernetes terminates the old pods when the new ones are ready."""
-    message = "Kubernetes ends the older pods as soon as the new ones are ready. Nothing was sent."
+    message = "Kubernetes terminates the old pods once the new ones are ready. Nothing was sent."
     return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=5.0, retryable=True)
 
 
@@ -278,9 +284,9 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
     """Run the operations in order. Return the first failure with the progress so far, or None on success."""
     for index, (operation, resource) in enumerate(operations):
         if stop_reason := attempt.progress.get_stop_reason():
-            return Outcome(OutcomeKind.REJECTED, f"{stop_reason} {index} objects were put back.", retryable=True)
+            return Outcome(OutcomeKind.REJECTED, f"{stop_reason} Objects restored so far: {index}.", retryable=True)
         if failure := operation(resource):
-            message = f"{failure.message} {index} of {len(operations)} objects were put back before."
+            message = f"{failure.message} {index} of {len(operations)} objects were restored before the failure."
             return Outcome(failure.kind, message, failure.status, failure.retry_after_seconds, failure.retryable)
         attempt.progress.report(f"{manifests.get_kind(resource)} {manifests.get_name(resource)}")
     return None
@@ -292,13 +298,13 @@ def _resolve_target(call: ActionCall, history: Sequence[HelmRevision]) -> HelmRe
     target = next((revision for revision in history if str(revision.number) == requested), None)
     approved_fingerprint = call.parameters.get("template")
     if approved_fingerprint and (target is None or target.fingerprint != approved_fingerprint):
-        target = next(
-            (revision for revision in history if revision.fingerprint == approved_fingerprint), None
-        )  # it may have a new number
+        # The approved content may have a new revision number.
+        target = next((revision for revision in history if revision.fingerprint == approved_fingerprint), None)
     if target is None:
         available = ", ".join(str(revision.number) for revision in history)
         raise ProviderError(
-            f"Helm no longer has revision {sanitise_text(requested)}. It keeps: {available}. Choose one of these."
+            f"Revision {sanitise_text(requested)} is no longer in the Helm history. Choose an available "
+            f"revision: {available}."
         )
     return target
 
@@ -310,7 +316,7 @@ def _observe_with_pods(
     observation = observe(access, call, attempt)
     if observation.seen is not ObservedState.DESIRED or not _blocked_statefulsets(access, call):
         return observation
-    summary = f"{observation.summary} A StatefulSet waits for a broken pod."
+    summary = f"{observation.summary} A StatefulSet is blocked by a failing pod."
     return replace(observation, seen=ObservedState.OTHER, summary=summary, in_progress=True)
 
 
@@ -327,9 +333,9 @@ def _apply_with_pods(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     try:
         if outcome.kind is not OutcomeKind.SUCCEEDED or not _blocked_statefulsets(access, call):
             return outcome
-        message = f"{outcome.message} A StatefulSet waits for a broken pod, which the next attempt deletes."
+        message = f"{outcome.message} A StatefulSet is blocked by a failing pod. The next attempt will delete the pod."
     except ProviderError as error:  # the release has changed by now, so this must not count as "nothing was sent"
-        message = f"{outcome.message} Its pods could not be read: {error}"
+        message = f"{outcome.message} Could not read the release's pods: {error}"
     return replace(
         outcome,
         kind=OutcomeKind.RETRY_LATER,
@@ -359,8 +365,8 @@ ROLLBACK_HANDLER = KubernetesActionHandler(
     _apply_with_pods,
     verify,
     lasting_effects=(
-        "What charts never contain: data in databases, queues and volumes.",
-        "Hooks of the chart are not run.",
+        "Data in databases, queues and volumes is not restored.",
+        "Chart hooks are not run.",
     ),
     settle=settle,
 )

@@ -35,21 +35,27 @@ def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Re
         try:
             live_object = cluster.read(item)
         except AccessDeniedError as error:
-            findings.append(("warning", f"{identifier} is not deleted, because its keep policy is unknown: {error}"))
+            findings.append(
+                ("warning", f"{identifier} will not be deleted because its resource policy could not be read: {error}")
+            )
             continue
         if live_object is None:
             continue
         if manifests.has_keep_policy(live_object):
             findings.append(
-                ("ok", f"{identifier} is kept: it has the annotation {manifests.RESOURCE_POLICY_ANNOTATION}=keep.")
+                (
+                    "ok",
+                    f"{identifier} will be kept because it has the {manifests.RESOURCE_POLICY_ANNOTATION}=keep "
+                    "annotation.",
+                )
             )
             continue
         deletes.append(identifier)
-        caveat = " Its operator may delete data with it." if _is_custom_resource(item) else ""
-        findings.append(("warning", f"This step deletes {identifier}, which the target revision lacks.{caveat}"))
+        caveat = " Its operator may also delete associated data." if _is_custom_resource(item) else ""
+        findings.append(("warning", f"This step deletes {identifier}, which is not in the target revision.{caveat}"))
         if data := _data_in(live_object):
             losses.append(f"{identifier} is deleted. Expect to lose {data}.")
-    # Nobody accepts a loss for an undo, so it deletes nothing that may hold data.
+    # An undo has no data loss confirmation, so it must not delete anything that may hold data.
     undo_deletes = [
         cluster.identifier(item)
         for item in removed_objects(cluster, target, current)

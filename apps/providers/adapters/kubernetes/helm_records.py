@@ -55,7 +55,7 @@ def list_revisions(access: ConnectionConfig, ref: WorkloadRef) -> list[HelmRevis
     ]
     if not revisions:
         raise ProviderError(
-            f"Helm keeps no release {ref.name} in the Secrets of the namespace {ref.namespace}. Look at both names."
+            f"Helm release {ref.name} not found in namespace {ref.namespace}. Check the release name and namespace."
         )
     return sorted(revisions, key=lambda revision: revision.number, reverse=True)
 
@@ -90,9 +90,7 @@ def create_record(
     }
     path = ref.get_collection_path("secrets", "/api/v1")
     response = client.API.mutate(client.resolve_config(access), attempt, "POST", path, body=body)
-    return _build_outcome(
-        access, response, f"Helm's revision {number} is begun.", f"write Helm's record of revision {number}"
-    )
+    return _build_outcome(access, response, f"Created Helm revision {number}.", f"create Helm revision {number}")
 
 
 def set_status(
@@ -108,7 +106,7 @@ def set_status(
     ]
     response = client.patch(access, attempt, _get_secret_path(ref, number), operations)
     return _build_outcome(
-        access, response, f"Helm calls revision {number} {status}.", f"call Helm's revision {number} {status}"
+        access, response, f"Marked Helm revision {number} as {status}.", f"mark Helm revision {number} as {status}"
     )
 
 
@@ -140,15 +138,15 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
     template, name = dig(main_workload, "spec", "template"), manifests.get_name(main_workload)
     chart_metadata = dig(record, "chart", "metadata") or {}
     return HelmRevision(
-        int(record["version"]),
-        str(dig(record, "info", "status")),
-        hashlib.sha256(manifest.encode()).hexdigest()[:16],
-        parse_timestamp(str(dig(record, "info", "last_deployed"))),
-        (images.get_version(template, name) if template else "")
+        number=int(record["version"]),
+        status=str(dig(record, "info", "status")),
+        fingerprint=hashlib.sha256(manifest.encode()).hexdigest()[:16],
+        deployed_at=parse_timestamp(str(dig(record, "info", "last_deployed"))),
+        version=(images.get_version(template, name) if template else "")
         or str(chart_metadata.get("appVersion") or chart_metadata.get("version")),
-        images.get_main_image(template, name) if template else "",
-        f"{manifests.get_kind(main_workload).lower()}/{name}" if template else "",
-        f"{chart_metadata.get('name')}-{chart_metadata.get('version')}",
+        image=images.get_main_image(template, name) if template else "",
+        workload=f"{manifests.get_kind(main_workload).lower()}/{name}" if template else "",
+        chart=f"{chart_metadata.get('name')}-{chart_metadata.get('version')}",
     )
 
 
@@ -156,14 +154,14 @@ def _decode_record(secret: Any) -> dict[str, Any]:
     """Decode the record in a Secret: optionally gzipped JSON, base64-encoded twice."""
     try:
         raw = base64.b64decode(base64.b64decode(dig(secret, "data", "release") or ""))
-        if raw.startswith(b"\x1f\x8b"):
-            raw = zlib.decompressobj(47).decompress(raw, MAX_RECORD_BYTES)
+        if raw.startswith(b"\x1f\x8b"):  # gzip magic number
+            raw = zlib.decompressobj(zlib.MAX_WBITS | 32).decompress(raw, MAX_RECORD_BYTES)
         record = json.loads(raw)
         if isinstance(record, dict):
             return record
     except (binascii.Error, ValueError, zlib.error):
         pass
-    raise ProviderError(f"Helm's record {dig(secret, 'metadata', 'name')} cannot be read.")
+    raise ProviderError(f"Could not decode Helm release Secret {dig(secret, 'metadata', 'name')}.")
 
 
 def _encode_record(record: Mapping[str, Any]) -> str:

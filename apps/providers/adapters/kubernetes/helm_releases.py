@@ -25,9 +25,8 @@ from rollback_portal.sdk.contract import (
 def deployments(access: ConnectionConfig) -> HostedDeployments:
     """List Helm's revisions, latest first, deduplicated by content. Raises ProviderError."""
     history = helm_records.list_revisions(access, get_workload_ref(access))
-    first_by_fingerprint = {
-        revision.fingerprint: revision for revision in history
-    }  # latest first, so the oldest duplicate wins
+    # The history is latest first, so the oldest duplicate wins.
+    first_by_fingerprint = {revision.fingerprint: revision for revision in history}
     version_labels = images.build_version_labels(
         (str(revision.number), revision.version) for revision in sorted(first_by_fingerprint.values(), key=_get_number)
     )
@@ -45,13 +44,14 @@ def live(access: ConnectionConfig) -> LiveRelease:
     history = helm_records.list_revisions(access, ref)
     deployed = find_deployed(history)
     if deployed is None:
-        return LiveRelease("", f"Helm's records: no revision of {ref.name} is deployed")
+        return LiveRelease("", f"Helm (no deployed revision of {ref.name})")
     latest = history[0]
     incomplete = latest.status == FAILED or latest.status.startswith("pending")
     desired = latest if incomplete and latest.fingerprint != deployed.fingerprint else deployed
     pending_reference = "" if desired is deployed else get_stable_reference(desired, history)
     reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
     running_image, serving_image, workload_reason = _get_rollout_state(access, ref, deployed)
+    # A stuck rollout: the spec has the new image, but the pods of an older revision still serve the traffic.
     if workload_reason and (
         stuck := next((release for release in (desired, *history) if release.image == running_image), None)
     ):
@@ -64,11 +64,12 @@ def live(access: ConnectionConfig) -> LiveRelease:
                 moving_to=get_stable_reference(stuck, history),
                 stuck_reason=workload_reason,
             )
+    # The workload was changed outside Helm.
     if running_image and running_image != deployed.image:
         matching = next((revision for revision in history if revision.image == running_image), None)
         source = (
-            f"{deployed.workload}, which runs {running_image}, "
-            f"while Helm's revision {deployed.number} has {deployed.image}"
+            f"{deployed.workload} (running {running_image}, but Helm revision {deployed.number} specifies "
+            f"{deployed.image})"
         )
         return LiveRelease(
             get_stable_reference(matching, history) if matching else "",
@@ -78,7 +79,7 @@ def live(access: ConnectionConfig) -> LiveRelease:
         )
     return LiveRelease(
         get_stable_reference(deployed, history),
-        f"Helm's revision {deployed.number}",
+        f"Helm revision {deployed.number}",
         moving_to=pending_reference,
         stuck_reason=reason,
     )
@@ -97,7 +98,7 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
     return ProductionPin(
         get_stable_reference(current, history),
         None,
-        f"Suspended until somebody rolls forward: {', '.join(suspended)}.",
+        f"Suspended until you roll forward: {', '.join(suspended)}.",
     )
 
 

@@ -43,7 +43,7 @@ def parse_objects(manifest: str) -> list[Resource]:
     try:
         documents = [document for document in yaml.load_all(f"{YAML_1_1_HEADER}{manifest}") if document]
     except (YAMLError, ValueError) as error:
-        raise ProviderError(f"Helm's manifest cannot be read ({type(error).__name__}).") from None
+        raise ProviderError(f"Could not parse the Helm manifest ({type(error).__name__}).") from None
     return [
         resource
         for document in documents
@@ -94,7 +94,7 @@ class ObjectReader:
         return client.read_optional(self.access, self.path_of(resource))
 
     def key(self, resource: Resource) -> tuple[str, str, str, str]:
-        """Return what tells an object from all others, whatever the version of its kind."""
+        """Return the object's identity (group, kind, namespace, name), which is independent of its API version."""
         group = str(resource.get("apiVersion")).rpartition("/")[0]
         return (
             group,
@@ -104,11 +104,11 @@ class ObjectReader:
         )
 
     def path_of(self, resource: Resource) -> str:
-        """Return where the cluster has an object. Raises ProviderError for a kind that it does not know."""
+        """Return the object's API path. Raises ProviderError if the cluster does not serve its kind."""
         kind = self._resource(resource)
         namespace = dig(resource, "metadata", "namespace") or self.release.namespace
-        within = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
-        return f"{_api_path(resource)}{within}/{dig(kind, 'name')}/{get_name(resource)}"
+        namespace_path = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
+        return f"{_api_path(resource)}{namespace_path}/{dig(kind, 'name')}/{get_name(resource)}"
 
     def identifier(self, resource: Resource) -> str:
         """Return the unique name by which a plan lists an object, such as "Deployment.apps shop/web"."""
@@ -127,7 +127,7 @@ class ObjectReader:
             }
         if get_kind(resource) not in self.kinds[version]:
             raise ProviderError(
-                f"The cluster no longer knows {get_kind(resource)} of {version}, which the revision contains."
+                f"The revision contains a {get_kind(resource)} ({version}), which the cluster no longer supports."
             )
         return self.kinds[version][get_kind(resource)]
 
@@ -162,7 +162,7 @@ class ReleaseObjects(ObjectReader):
                 ],
             )
             if not response.ok:
-                return self._build_failure(response, "take over", resource)
+                return self._build_failure(response, "take ownership of", resource)
         query = {"fieldManager": FIELD_MANAGER, "force": "true"}
         api = client.API
         response = api.mutate(

@@ -11,23 +11,20 @@ from rollback_portal.sdk.http_client import NotSentError, Response
 from rollback_portal.sdk.outcomes import classify_error_response, rejected_outcome
 
 ERROR_HINTS = (  # (substring of the error, hint)
-    ("exceeded quota", "Raise the quota of the namespace, or free something in it."),
-    ("admission webhook", "A rule of the cluster refuses it: ask those who keep that webhook."),
-    ("violates PodSecurity", "The namespace's security level refuses such pods."),
-    ("cannot patch resource", "Give the service account the Role from the provider's README."),
+    ("exceeded quota", "Increase the namespace quota or free up resources."),
+    ("admission webhook", "An admission webhook denied the request. Contact the webhook's owner."),
+    ("violates PodSecurity", "The namespace's Pod Security level does not allow these pods."),
+    ("cannot patch resource", "Grant the service account the Role from the provider's README."),
 )
 
 
 def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
-    """Return the outcome of a write that was not accepted. `operation` completes "asked to …"."""
+    """Return the outcome of a write that was not accepted. `operation` is a verb phrase."""
     error_text = client.extract_error_text(access, response)
     if response.status == 409 or (response.status == 422 and "rejected our request due to an error" in error_text):
         # Every write has preconditions, so a conflict means that nothing was written.
-        message = (
-            f"Somebody else changed it at the same moment, so Kubernetes did not {operation}. "
-            "This request changed nothing."
-        )
-        return rejected_outcome(f"{message} Look at what it is now, and try again.", response=response)
+        message = f"Could not {operation}: the object was modified concurrently. This request changed nothing."
+        return rejected_outcome(f"{message} Check its current state and try again.", response=response)
     outcome = classify_error_response(response, operation, error_text, unchanged="This request changed nothing")
     hint = next((message for substring, message in ERROR_HINTS if substring in error_text), "")
     return replace(outcome, message=f"{outcome.message} {hint}") if hint else outcome

@@ -23,7 +23,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         workload = fetch_workload(access)
     except ProviderError as error:
         return [Finding("error", str(error), "workload")]
-    findings = [Finding("ok", f"Signed in; {workload.ref} is there.", "workload", {"id": workload.uid})]
+    findings = [Finding("ok", f"Authenticated. Found {workload.ref}.", "workload", {"id": workload.uid})]
     try:
         return (
             findings
@@ -39,14 +39,14 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
     """Check a Helm release's history, live revision and permissions. Raises ProviderError."""
     history = helm_releases.deployments(access).deployments
     live = helm_releases.live(access)
-    findings = [Finding("ok", f"Signed in; Helm keeps {len(history)} revisions of {ref.name}.", "workload")]
+    findings = [Finding("ok", f"Authenticated. Helm release {ref.name} has {len(history)} revisions.", "workload")]
     if live.reference:
-        findings.append(Finding("ok", f"Revision {live.reference} serves, according to {live.source}.", "live"))
+        findings.append(Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live"))
     else:
-        findings.append(Finding("warning", f"It is not clear what serves, according to {live.source}.", "live"))
+        findings.append(Finding("warning", f"Could not determine the live revision from {live.source}.", "live"))
     if not client.is_allowed(access, ref.namespace, "patch", "", "secrets"):
         message = (
-            "The service account may not write Helm's records. Give it the Role for Helm from the provider's README."
+            "The service account cannot write Helm release Secrets. Grant it the Helm Role from the provider's README."
         )
         findings.append(Finding("error", message, "rights"))
     return findings + [Finding("error", refusal, "rights") for refusal in helm_releases.gitops_refusals(access)]
@@ -63,9 +63,11 @@ def _check_permissions(access: ConnectionConfig, workload: Workload) -> list[Fin
         if not _can_patch(access, target, subresource)
     ]
     if not missing:
-        return [Finding("ok", f"The service account may change {ref}.", "rights")]
-    message = f"The service account may only look at {ref}: it lacks the right to patch {' and '.join(missing)}."
-    return [Finding("error", f"{message} Give it the Role from the provider's README.", "rights")]
+        return [Finding("ok", f"The service account has permission to update {ref}.", "rights")]
+    message = (
+        f"The service account has read-only access to {ref}. It needs permission to patch {' and '.join(missing)}."
+    )
+    return [Finding("error", f"{message} Grant it the Role from the provider's README.", "rights")]
 
 
 def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> bool:
@@ -74,11 +76,13 @@ def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> 
 
 def _check_live_revision(access: ConnectionConfig, workload: Workload) -> list[Finding]:
     live = releases.live(access)
-    findings = [Finding("ok", f"{workload.ref} serves revision {live.reference}.", "live")] if live.reference else []
+    findings = (
+        [Finding("ok", f"{workload.ref} is serving revision {live.reference}.", "live")] if live.reference else []
+    )
     if workload.paused:
-        findings.append(Finding("warning", "Its rollout is paused: new releases wait.", "pinned"))
+        findings.append(Finding("warning", "The rollout is paused, so new releases are blocked.", "pinned"))
     for message in rollout.get_rollout_errors(workload).values():
-        findings.append(Finding("warning", f"Its last rollout is stuck: {message}", "live"))
+        findings.append(Finding("warning", f"The latest rollout is stuck: {message}", "live"))
     return findings
 
 
@@ -90,14 +94,14 @@ def _check_rollback_targets(access: ConnectionConfig, workload: Workload) -> lis
         return [
             Finding(
                 "ok",
-                f"The cluster keeps {len(others)} other revision{'s' if others[1:] else ''} to go back to.",
+                f"{len(others)} other revision{'s' if len(others) > 1 else ''} available for rollback.",
                 "deployments",
             )
         ]
     history_limit = dig(workload.body, "spec", "revisionHistoryLimit")
     hint = (
-        " Its revisionHistoryLimit is 0: raise it."
+        " Increase revisionHistoryLimit, which is currently 0."
         if history_limit == 0
-        else " There will be one after the next release."
+        else " One will be available after the next release."
     )
-    return [Finding("warning", f"The cluster keeps no other revision to go back to.{hint}", "deployments")]
+    return [Finding("warning", f"No other revision is available for rollback.{hint}", "deployments")]

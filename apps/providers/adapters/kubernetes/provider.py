@@ -57,7 +57,8 @@ HELM_TIMEOUT_SECONDS = 300.0  # sequential requests for every object in the char
 
 def _get_handler(access: ConnectionConfig, call: ActionCall) -> KubernetesActionHandler:
     """Return the action's handler, for a single workload or for a Helm release."""
-    return (HELM_ACTION_HANDLERS if _is_helm(access) else {}).get(call.action, ACTION_HANDLERS[call.action])
+    helm_handlers = HELM_ACTION_HANDLERS if _is_helm(access) else {}
+    return helm_handlers.get(call.action, ACTION_HANDLERS[call.action])
 
 
 def _is_helm(access: ConnectionConfig) -> bool:
@@ -71,28 +72,29 @@ class Kubernetes(Provider):
     name = "Kubernetes"
     address_required = False  # detected when running in a cluster
     settings = (
-        Field("namespace", "Namespace", help="Where the workload is.", placeholder="shop"),
+        Field("namespace", "Namespace", help="The namespace that contains the workload.", placeholder="shop"),
         Field(
             "workload",
             "Workload",
-            help="deployment/NAME, statefulset/NAME, daemonset/NAME or rollout/NAME (Argo Rollouts); helm/NAME for a "
-            "whole release of Helm.",
+            help="deployment/NAME, statefulset/NAME, daemonset/NAME, rollout/NAME (Argo Rollouts), or helm/NAME "
+            "for an entire Helm release.",
             placeholder="deployment/web",
         ),
     )
     credentials = (
         Field(
             "token",
-            "Token of a service account",
+            "Service account token",
             required=False,
-            help="Leave it and the address empty where the portal runs in this cluster: it then uses its own.",
+            help="If the portal runs in this cluster, leave the token and URL blank to use the pod's service account.",
         ),
         Field(
             "certificate",
-            "Certificate of the cluster",
+            "Cluster CA certificate",
             required=False,
             kind="lines",
-            help="Its ca.crt, or certificate-authority-data of a kubeconfig file. Empty where a public one signs.",
+            help="The cluster's ca.crt, or certificate-authority-data from a kubeconfig file. Leave blank for a "
+            "public CA.",
         ),
     )
     actions = actions.ACTIONS

@@ -16,10 +16,8 @@ def deployments(access: ConnectionConfig) -> HostedDeployments:
     """List the revisions that the cluster retains, latest first. Raises ProviderError."""
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
-    oldest_first, weights = (
-        sorted(history, key=lambda revision: int(revision.reference)),
-        _get_revision_weights(workload, history),
-    )
+    oldest_first = sorted(history, key=lambda revision: int(revision.reference))
+    weights = _get_revision_weights(workload, history)
     name = workload.ref.name
     version_labels = images.build_version_labels(
         (revision.reference, images.get_version(revision.template, name)) for revision in oldest_first
@@ -44,20 +42,20 @@ def live(access: ConnectionConfig) -> LiveRelease:
 def live_revision(access: ConnectionConfig, workload: Workload, history: Sequence[Revision]) -> LiveRelease:
     """Return the serving and desired revisions of one workload. Raises ProviderError."""
     current = revisions.find_current(workload, history)
-    coming = current.reference if current else ""
+    desired_reference = current.reference if current else ""
     serving = _get_revision_weights(workload, history)
     if not serving:
-        return LiveRelease(coming, f"the template of {workload.ref}, which has no pod that is ready")
+        return LiveRelease(desired_reference, f"the pod template of {workload.ref} (no ready pods)")
     source = f"the ready pods of {workload.ref}"
     if argo_rollouts.get_traffic_weights(workload):
-        source = f"where {workload.ref} directs the requests"
-    if [*serving] == [coming]:
-        return LiveRelease(coming, source)
+        source = f"the traffic weights of {workload.ref}"
+    if [*serving] == [desired_reference]:
+        return LiveRelease(desired_reference, source)
     others = [revision for revision in history if revision is not current and revision.reference in serving]
     older = max(others, key=lambda revision: (serving[revision.reference], max(revision.numbers)))
     reason = stuck_reason(access, workload, current) if current else ""
     return LiveRelease(
-        older.reference, source, moving_to=coming, shares=_get_traffic_shares(serving), stuck_reason=reason
+        older.reference, source, moving_to=desired_reference, shares=_get_traffic_shares(serving), stuck_reason=reason
     )
 
 
@@ -71,7 +69,7 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
     if workload.paused:
         reason = f"The rollout of {workload.ref} is paused."
     elif controller and controller.suspended_by_portal:
-        reason = f"{controller.name} does not change {workload.ref} until somebody rolls forward."
+        reason = f"{controller.name} will not sync {workload.ref} until you roll forward."
     else:
         return None
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))

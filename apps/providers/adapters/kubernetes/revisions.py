@@ -113,8 +113,9 @@ def resolve(reference: Any, history: Sequence[Revision]) -> Revision:
     if match is None:
         available = ", ".join(revision.reference for revision in history) or "none"
         raise ProviderError(
-            f"The cluster no longer has revision {sanitise_text(requested) or '(none)'}. It keeps only the newest ones "
-            f"(revisionHistoryLimit); there are: {available}. Choose one of these, or deploy the wanted version anew."
+            f"Revision {sanitise_text(requested) or '(none)'} is no longer in the cluster's history (see "
+            f"revisionHistoryLimit). Available revisions: {available}. Choose one of these, or redeploy the "
+            "version you need."
         )
     return match
 
@@ -188,13 +189,13 @@ def _parse_replica_set(replica_set: Any, annotation: str) -> Revision:
     annotations = dig(replica_set, "metadata", "annotations") or {}
     raw_numbers = [annotations.get(annotation, ""), *str(annotations.get(f"{annotation}-history", "")).split(",")]
     return Revision(
-        tuple(int(raw_number) for raw_number in raw_numbers if raw_number.strip().isdecimal()),
-        (str(dig(replica_set, "metadata", "name")),),
-        normalise_template(argo_rollouts.get_original_template(replica_set)),
-        parse_timestamp(str(dig(replica_set, "metadata", "creationTimestamp"))),
-        str(annotations.get(CHANGE_CAUSE_ANNOTATION, "")),
-        int(dig(replica_set, "status", "replicas") or 0),
-        int(dig(replica_set, "status", "readyReplicas") or 0),
+        numbers=tuple(int(raw_number) for raw_number in raw_numbers if raw_number.strip().isdecimal()),
+        names=(str(dig(replica_set, "metadata", "name")),),
+        template=normalise_template(argo_rollouts.get_original_template(replica_set)),
+        created_at=parse_timestamp(str(dig(replica_set, "metadata", "creationTimestamp"))),
+        cause=str(annotations.get(CHANGE_CAUSE_ANNOTATION, "")),
+        pods=int(dig(replica_set, "status", "replicas") or 0),
+        ready=int(dig(replica_set, "status", "readyReplicas") or 0),
     )
 
 
@@ -202,13 +203,13 @@ def _parse_controller_revision(controller_revision: Any, workload: Workload, pod
     name, number = str(dig(controller_revision, "metadata", "name")), dig(controller_revision, "revision")
     revision_pods = [pod for pod in pods if _get_revision_hash(pod) and name.endswith(_get_revision_hash(pod))]
     return Revision(
-        tuple({*([number] if isinstance(number, int) else []), *_get_saved_numbers(workload, name)}),
-        (name,),
-        normalise_template(dig(controller_revision, "data", "spec", "template")),
-        parse_timestamp(str(dig(controller_revision, "metadata", "creationTimestamp"))),
-        str(dig(controller_revision, "metadata", "annotations", CHANGE_CAUSE_ANNOTATION) or ""),
-        len(revision_pods),
-        sum(is_ready(pod) for pod in revision_pods),
+        numbers=tuple({*([number] if isinstance(number, int) else []), *_get_saved_numbers(workload, name)}),
+        names=(name,),
+        template=normalise_template(dig(controller_revision, "data", "spec", "template")),
+        created_at=parse_timestamp(str(dig(controller_revision, "metadata", "creationTimestamp"))),
+        cause=str(dig(controller_revision, "metadata", "annotations", CHANGE_CAUSE_ANNOTATION) or ""),
+        pods=len(revision_pods),
+        ready=sum(is_ready(pod) for pod in revision_pods),
     )
 
 

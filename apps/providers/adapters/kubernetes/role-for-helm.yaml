@@ -1,5 +1,5 @@
-# Beside role.yaml, for a connection to helm/NAME: Helm's records are Secrets, and a chart holds objects of many kinds.
-# Take away what your chart does not have, and add what it has besides. A chart with Roles needs `escalate` and `bind`.
+# Apply in addition to role.yaml for a helm/NAME connection. Helm stores releases in Secrets.
+# Adjust the resources to match your chart. A chart that contains Roles also needs `escalate` and `bind`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: rollback-portal-helm}

@@ -1,9 +1,9 @@
-# The least that a rollback needs in one namespace, and a token for it:
+# Minimum permissions for rollbacks in one namespace, and a service account token:
 #
 #   kubectl apply --namespace shop --filename role.yaml
 #   kubectl get secret rollback-portal --namespace shop --output jsonpath='{.data.token}' | base64 --decode
 #
-# Where the portal runs in the cluster, bind the Role to its own service account instead, and leave the Secret out.
+# If the portal runs in the cluster, bind the Role to the portal's service account instead and omit the Secret.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: rollback-portal}
@@ -22,16 +22,16 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [get, list, patch]
-  - apiGroups: [apps]                       # the revisions that the cluster keeps
+  - apiGroups: [apps]                       # revision history
     resources: [replicasets, controllerrevisions]
     verbs: [get, list]
-  - apiGroups: [argoproj.io]                # Argo Rollouts: its status takes the order to abort
+  - apiGroups: [argoproj.io]                # Argo Rollouts: aborts are written to the status
     resources: [rollouts, rollouts/status]
     verbs: [get, list, patch]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, delete]              # delete: a StatefulSet waits for its broken pods
-  - apiGroups: ["", networking.k8s.io, autoscaling]   # only to find the public address, and to warn of an autoscaler
+    verbs: [get, list, delete]              # delete: failing pods block a StatefulSet rollout
+  - apiGroups: ["", networking.k8s.io, autoscaling]   # public URL discovery and autoscaler warnings
     resources: [services, ingresses, horizontalpodautoscalers]
     verbs: [list]
 ---

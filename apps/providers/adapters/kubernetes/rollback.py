@@ -47,21 +47,24 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     target = _resolve_target(workload, call, history)
-    notes = [("ok", f"Revision {target.reference} of {workload.ref} runs {describe_image(target, workload)}.")]
+    notes = [("ok", f"Revision {target.reference} of {workload.ref} uses {describe_image(target, workload)}.")]
     notes += _describe_strategy_effects(call, workload, target, revisions.find_current(workload, history))
     if workload.paused:
-        notes.append(("warning", f"The rollout of {workload.ref} is paused. This step lets it go on."))
+        notes.append(("warning", f"The rollout of {workload.ref} is paused. This step resumes it."))
     if not workload.replicas:
-        notes.append(("warning", f"{workload.ref} is to have no pods: nothing will run after this step."))
+        notes.append(("warning", f"{workload.ref} is scaled to 0, so no pods will run after this step."))
     if release := workload.template_owner.annotations.get("meta.helm.sh/release-name"):
         message = (
-            f"Helm does not hear of it and goes on naming the newer revision. A connection to helm/{release} tells it."
+            f"This bypasses Helm, which will still report the newer revision. Use a helm/{release} connection "
+            "to roll back the Helm release."
         )
         notes.append(("warning", message))
     if call.action == ROLLBACK.name:
         notes += gitops.get_rollback_warnings(access, workload.template_owner)
     elif (controller := gitops.find_controller(access, workload.template_owner)) and controller.suspended_by_portal:
-        notes.append(("warning", f"{controller.name} is in charge again after this step: what Git has then goes live."))
+        notes.append(
+            ("warning", f"This step resumes {controller.name}, which will then deploy the current state in Git.")
+        )
     return ResolvedParameters({"template": target.fingerprint}, tuple(notes))
 
 
@@ -73,10 +76,10 @@ def _describe_strategy_effects(
         return []
     notes = []
     if current and current is not target and argo_rollouts.is_in_progress(workload):
-        notes.append(("ok", f"This step aborts the release of revision {current.reference}, which is under way."))
+        notes.append(("ok", f"This step aborts the in-progress rollout of revision {current.reference}."))
     if not argo_rollouts.is_stable(workload, target.names):
         level = "warning" if call.action == PROMOTE.name else "ok"
-        notes.append((level, "The steps, pauses and analyses of its strategy are skipped."))
+        notes.append((level, "The rollout strategy's steps, pauses and analyses are skipped."))
     return notes
 
 
@@ -93,11 +96,11 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     current_text = (
         f"revision {current.reference} ({describe_image(current, workload)})"
         if current
-        else "a revision that is just being made"
+        else "a revision that is still being created"
     )
     summary = f"{workload.ref} is set to {current_text}."
     pending_reason = _get_pending_reason(access, workload, target) if spec_fingerprint == target.fingerprint else ""
-    blocker = pending_reason or ("Its rollout is paused." if workload.paused else "")
+    blocker = pending_reason or ("The rollout is paused." if workload.paused else "")
     if spec_fingerprint == target.fingerprint:
         blocker = blocker or _get_gitops_blocker(access, call, workload)
     state = ObservedState.DESIRED if spec_fingerprint == target.fingerprint and not blocker else ObservedState.OTHER
@@ -110,7 +113,7 @@ def _get_pending_reason(access: ConnectionConfig, workload: Workload, target: Re
     """Return why a workload with the target in its spec will not reach it unaided, or ""."""
     blocking_pods = stale_pods.list_blocking_pods(access, workload, target)
     if blocking_pods:
-        return f"It waits for {rollout.get_pod_name(blocking_pods[0])}, which is broken."
+        return f"The rollout is blocked by failing pod {rollout.get_pod_name(blocking_pods[0])}."
     return argo_rollouts.get_hold_reason(workload)
 
 
@@ -118,9 +121,9 @@ def _get_gitops_blocker(access: ConnectionConfig, call: ActionCall, workload: Wo
     """Return a message if GitOps is still active for a rollback, or still suspended for a roll forward."""
     controller = gitops.find_controller(access, workload.template_owner)
     if controller and controller.active and call.action == ROLLBACK.name:
-        return f"{controller.name} may undo that."
+        return f"{controller.name} may revert this change."
     if controller and controller.suspended_by_portal and call.action == PROMOTE.name:
-        return f"{controller.name} is still held back."
+        return f"{controller.name} is still suspended."
     return ""
 
 
@@ -132,10 +135,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     """
     workload, is_rollback = fetch_workload(access), call.action == ROLLBACK.name
     history = revisions.list_revisions(access, workload)
-    target, controller = (
-        _resolve_target(workload, call, history),
-        gitops.find_controller(access, workload.template_owner),
-    )
+    target = _resolve_target(workload, call, history)
+    controller = gitops.find_controller(access, workload.template_owner)
     spec_matches = revisions.get_spec_fingerprint(workload, history) == target.fingerprint
     if spec_matches and (blocking_pods := stale_pods.list_blocking_pods(access, workload, target)):
         return stale_pods.delete_pods(access, attempt, workload, blocking_pods)
@@ -154,11 +155,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         message = f"{workload.ref} is set to revision {target.reference} ({describe_image(target, workload)})."
         if stale_pods.list_blocking_pods(access, workload, target):
             return retry_later_outcome(
-                f"{message} It waits for a broken pod, which the next request ends.", response, RECONCILE_DELAY_SECONDS
+                f"{message} The rollout is blocked by a failing pod. The next attempt will delete the pod.",
+                response,
+                RECONCILE_DELAY_SECONDS,
             )
         if is_argo_rollout:
             return retry_later_outcome(
-                f"{message} Argo Rollouts has still to notice.", response, RECONCILE_DELAY_SECONDS
+                f"{message} Waiting for Argo Rollouts to pick up the change.", response, RECONCILE_DELAY_SECONDS
             )
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})
 
@@ -178,10 +181,8 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     """Verify that every pod runs the target revision and is ready. Raises ProviderError."""
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
-    target, spec_fingerprint = (
-        _resolve_target(workload, call, history),
-        revisions.get_spec_fingerprint(workload, history),
-    )
+    target = _resolve_target(workload, call, history)
+    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
     if spec_fingerprint and spec_fingerprint != target.fingerprint:
         return rollout.build_drift_violation(workload, f"revision {target.reference}")
     return rollout.verify_pods(access, workload, f"revision {target.reference} ({describe_image(target, workload)})")
@@ -208,9 +209,9 @@ def _resolve_target(workload: Workload, call: ActionCall, history: list[Revision
     approved_fingerprint = call.parameters.get("template")
     if approved_fingerprint and approved_fingerprint != target.fingerprint:
         raise ProviderError(
-            f"Revision {target.reference} of {workload.ref} is not the one that was approved: it runs "
-            f"{describe_image(target, workload)} now. The workload was probably deleted and made anew. "
-            "Propose a new rollback."
+            f"Revision {target.reference} of {workload.ref} has changed since it was approved and now uses "
+            f"{describe_image(target, workload)}. The workload was probably deleted and recreated. Propose a "
+            "new rollback."
         )
     return target
 
@@ -239,8 +240,9 @@ ROLLBACK_HANDLER = KubernetesActionHandler(
     apply,
     verify,
     lasting_effects=(
-        "ConfigMaps, Secrets and services, unless it is a whole release of Helm: the pods read them as they are now.",
-        "Databases, queues and files.",
+        "ConfigMaps, Secrets and Services are not restored unless you roll back an entire Helm release. Pods "
+        "use their current values.",
+        "Databases, queues and files are not restored.",
     ),
     inverse=build_inverse,
     settle=settle,

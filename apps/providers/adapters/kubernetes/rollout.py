@@ -40,16 +40,22 @@ def get_progress(workload: Workload) -> RolloutProgress:
     observed = workload.is_observed
     if workload.ref.kind is DAEMON_SET:
         desired, updated = workload.replicas, int(status.get("updatedNumberScheduled") or 0)
-        return RolloutProgress(
-            desired, updated, int(status.get("numberAvailable") or 0), max(desired - updated, 0), observed
-        )
+        available = int(status.get("numberAvailable") or 0)
+        return RolloutProgress(desired, updated, available, outdated=max(desired - updated, 0), observed=observed)
     updated, total = int(status.get("updatedReplicas") or 0), int(status.get("replicas") or 0)
     if workload.ref.kind is STATEFUL_SET and status.get("updateRevision") == status.get("currentRevision"):
         updated = total  # not counted once the rollout is complete
     available = int(status.get("availableReplicas") or 0)
     if workload.ref.kind is ROLLOUT:  # may keep idle old pods for a while
-        return RolloutProgress(workload.replicas, updated, available, 0, observed, argo_rollouts.is_healthy(workload))
-    return RolloutProgress(workload.replicas, updated, available, max(total - updated, 0), observed)
+        return RolloutProgress(
+            workload.replicas,
+            updated,
+            available,
+            outdated=0,
+            observed=observed,
+            healthy=argo_rollouts.is_healthy(workload),
+        )
+    return RolloutProgress(workload.replicas, updated, available, outdated=max(total - updated, 0), observed=observed)
 
 
 def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str) -> Verification:
@@ -60,9 +66,9 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
     progress = get_progress(workload)
     if progress.is_complete:
         if not progress.desired:
-            message = f"{workload.ref} is set to {target_label}, and is to have no pods: nothing runs."
+            message = f"{workload.ref} is set to {target_label} and scaled to 0. No pods are running."
             return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
-        message = f"All {progress.desired} pods of {workload.ref} run {target_label} and are ready."
+        message = f"All {progress.desired} pods of {workload.ref} are ready on {target_label}."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
     current = revisions.find_current(workload, revisions.list_revisions(access, workload))
     pods = client.list_items(
@@ -74,7 +80,7 @@ def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str)
         if revisions.owns_pod(pod, current) and (reason := get_pod_error(pod))
     ]
     rollout_errors = get_rollout_errors(workload)
-    headline = f"{current.ready if current else 0} of {progress.desired} pods run {target_label} and are ready"
+    headline = f"{current.ready if current else 0} of {progress.desired} pods are ready on {target_label}"
     readings = [("running", f"{headline}.")]
     readings += [("failed", message) for message in rollout_errors.values()]
     readings += [("failed", f"{name}: {reason}") for name, reason in pod_errors[:MAX_REPORTED_PODS]]
@@ -136,9 +142,7 @@ def _get_container_error(statuses: Sequence[Any]) -> str:
 def _format_container_error(reason: str, message: Any, termination: Any) -> str:
     exit_code = dig(termination, "exitCode")
     exit_note = (
-        f" It ended with exit code {exit_code} ({dig(termination, 'reason') or 'no reason given'})."
-        if exit_code
-        else ""
+        f" Exited with code {exit_code} ({dig(termination, 'reason') or 'no reason given'})." if exit_code else ""
     )
     return f"{reason}{': ' + sanitise_text(message) if message else '.'}{exit_note}"
 
@@ -154,12 +158,13 @@ def _get_condition_error(conditions: Iterable[Any]) -> str:
 
 def _get_phase_error(pod: Any) -> str:
     reason, phase = dig(pod, "status", "reason"), str(dig(pod, "status", "phase") or "unknown")
-    return f"{reason}: {sanitise_text(dig(pod, 'status', 'message'))}" if reason else f"It is {phase.lower()}."
+    return f"{reason}: {sanitise_text(dig(pod, 'status', 'message'))}" if reason else f"Pod status: {phase.lower()}."
 
 
 def build_drift_violation(workload: Workload, target_label: str) -> Verification:
     """Return a violation for a workload whose spec was changed again after the action."""
     message = (
-        f"{workload.ref} is no longer set to {target_label}: something else has changed it, perhaps Argo CD or Flux."
+        f"{workload.ref} is no longer set to {target_label}. It was changed outside the portal, possibly by "
+        "Argo CD or Flux."
     )
     return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))

@@ -33,10 +33,13 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     workload = fetch_workload(access)
     revision = _find_revision(access, workload, call)
     pod_count = len(_list_revision_pods(access, workload, revision))
-    summary = f"{pod_count or 'No'} pods of revision {call.parameters['deployment']} are left."
+    summary = f"{pod_count or 'No'} pods remain from revision {call.parameters['deployment']}."
     state = ObservedState.OTHER if pod_count else ObservedState.DESIRED
     if pod_count and revision and argo_rollouts.is_idle(workload, revision.names):
-        summary, state = f"{summary} They get no requests, and Argo Rollouts ends them.", ObservedState.DESIRED
+        summary, state = (
+            f"{summary} They receive no traffic, and Argo Rollouts will terminate them.",
+            ObservedState.DESIRED,
+        )
     return Observation(state, summary, {"left": pod_count > 0}, {"pods": pod_count}, datetime.now(UTC))
 
 
@@ -45,10 +48,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     workload = fetch_workload(access)
     revision = _find_revision(access, workload, call)
     if revision and revision.fingerprint == revisions.get_spec_fingerprint(workload, [revision]):
-        message = f"{workload.ref} is set to revision {revision.reference}: its pods would come back. Nothing was sent."
+        message = (
+            f"{workload.ref} is still set to revision {revision.reference}, so its pods would be recreated. "
+            "Nothing was sent."
+        )
         return rejected_outcome(f"{message} Roll back first.")
     if workload.ref.kind is ROLLOUT:
-        message = "Argo Rollouts ends the older pods as soon as the new ones are ready. Nothing was sent."
+        message = "Argo Rollouts terminates the old pods once the new ones are ready. Nothing was sent."
         return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=5.0, retryable=True)
     return delete_pods(access, attempt, workload, _list_revision_pods(access, workload, revision))
 
@@ -74,9 +80,9 @@ def delete_pods(access: ConnectionConfig, attempt: AttemptContext, workload: Wor
         )
         response = client.API.mutate(client.resolve_config(access), attempt, "DELETE", path, body=delete_options)
         if not response.ok and response.status != 404:
-            return outcomes.build_failure(access, response, f"delete the pod {name}")
+            return outcomes.build_failure(access, response, f"delete pod {name}")
     names = ", ".join(str(dig(pod, "metadata", "name")) for pod in pods)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Told to end: {names or 'no pod'}.")
+    return Outcome(OutcomeKind.SUCCEEDED, f"Terminating pods: {names or 'none'}.")
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -113,5 +119,5 @@ def _list_revision_pods(access: ConnectionConfig, workload: Workload, revision: 
 
 
 STALE_PODS_HANDLER = KubernetesActionHandler(
-    observe, apply, verify, lasting_effects=("What these pods were just doing is ended with them.",)
+    observe, apply, verify, lasting_effects=("Work in progress on the terminated pods is interrupted.",)
 )

@@ -60,17 +60,17 @@ class WorkloadSetting:
             access, attempt, workload.ref.path, [uid_precondition, *self.build_patch(workload, desired)]
         )
         if not response.ok:
-            return outcomes.build_failure(access, response, f"change {workload.ref}")
+            return outcomes.build_failure(access, response, f"update {workload.ref}")
         return Outcome(OutcomeKind.SUCCEEDED, self.describe(workload, desired), status=response.status)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify that the value is set and, where relevant, that the pods are ready. Raises ProviderError."""
         workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
         if self.get_current(workload) != desired:
-            message = f"{self.describe(workload, self.get_current(workload))} Something else has changed it since."
+            message = f"{self.describe(workload, self.get_current(workload))} It was changed after this step ran."
             return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
         if self.waits_for_pods(workload):
-            return rollout.verify_pods(access, workload, "what it is set to")
+            return rollout.verify_pods(access, workload, "the current revision")
         return Verification(
             VerificationStatus.SATISFIED,
             self.describe(workload, desired),
@@ -111,7 +111,8 @@ RESTART_SETTING = WorkloadSetting(
     get_desired=lambda call, attempt: attempt.marker if attempt else None,
     build_patch=_build_restart_patch,
     describe=lambda workload, marker: (
-        f"The pods of {workload.ref} {'are replaced' if marker else 'were not restarted by us'}."
+        f"The pods of {workload.ref} "
+        f"{'have been set to restart' if marker else 'have not been restarted by the portal'}."
     ),
 )
 REPLICAS_SETTING = WorkloadSetting(
@@ -119,9 +120,9 @@ REPLICAS_SETTING = WorkloadSetting(
     get_current=lambda workload: workload.replicas,
     get_desired=lambda call, attempt: int(call.parameters["replicas"]),
     build_patch=lambda workload, replicas: [{"op": "add", "path": "/spec/replicas", "value": replicas}],
-    describe=lambda workload, count: f"{workload.ref} is set to {count} pods.",
+    describe=lambda workload, count: f"{workload.ref} is scaled to {count} replicas.",
     get_unsupported_reason=lambda workload: (
-        f"{workload.ref} has one pod on each machine and cannot be scaled." if workload.ref.kind is DAEMON_SET else ""
+        f"{workload.ref} runs one pod per node and cannot be scaled." if workload.ref.kind is DAEMON_SET else ""
     ),
 )
 
@@ -136,7 +137,7 @@ def _build_pause_setting(should_pause: bool) -> WorkloadSetting:
         get_unsupported_reason=lambda workload: (
             ""
             if workload.ref.kind in (DEPLOYMENT, ROLLOUT)
-            else f"Kubernetes can pause only Deployments and Rollouts, not {workload.ref}."
+            else f"Cannot pause or resume {workload.ref}: only Deployments and Rollouts support it."
         ),
         waits_for_pods=lambda workload: (
             not should_pause and workload.ref.kind is DEPLOYMENT
@@ -170,8 +171,8 @@ def _resolve_scale(access: ConnectionConfig, call: ActionCall) -> ResolvedParame
                 dig(autoscaler, "spec", "maxReplicas"),
             )
             message = (
-                f"An autoscaler keeps {workload.ref} between {min_replicas} and {max_replicas} pods and will change "
-                "the number again."
+                f"An autoscaler keeps {workload.ref} between {min_replicas} and {max_replicas} replicas and "
+                "will override this change."
             )
             warnings.append(("warning", message))
     return ResolvedParameters(notes=warnings)
@@ -191,6 +192,7 @@ def _build_scale_inverse(call: ActionCall, baseline: Observation) -> ActionCall 
 
 
 def _make_inverse_builder(action_name: str) -> Callable[[ActionCall, Observation], ActionCall | None]:
+    """Return an inverse builder that calls `action_name`, unless the step had nothing to change."""
     return lambda call, baseline: ActionCall(action_name, {}) if baseline.seen is ObservedState.OTHER else None
 
 
@@ -199,7 +201,8 @@ def _build_handler(setting: WorkloadSetting, **kwargs: Any) -> KubernetesActionH
 
 
 RESTART_HANDLER = _build_handler(
-    RESTART_SETTING, lasting_effects=("Requests that a pod has not answered when its time to end is over.",)
+    RESTART_SETTING,
+    lasting_effects=("Requests still in flight when a pod's termination grace period ends are dropped.",),
 )
 SCALE_HANDLER = _build_handler(REPLICAS_SETTING, inverse=_build_scale_inverse, settle=_resolve_scale)
 PAUSE_HANDLER = _build_handler(

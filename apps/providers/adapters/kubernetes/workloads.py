@@ -61,7 +61,7 @@ def get_workload_ref(access: ConnectionConfig) -> WorkloadRef:
     kind, slash, name = reference.replace(" ", "/", 1).rpartition("/")
     namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
     return WorkloadRef(
-        parse_kind(kind) if slash else DEPLOYMENT, namespace, client.require_valid_name(name, "the name of a workload")
+        parse_kind(kind) if slash else DEPLOYMENT, namespace, client.require_valid_name(name, "a workload name")
     )
 
 
@@ -73,9 +73,7 @@ def parse_kind(name: str) -> WorkloadKind:
     )
     if match is None:
         examples = ", ".join(f"{kind.name}/NAME" for kind in (*WORKLOAD_KINDS, HELM))
-        raise ProviderError(
-            f"“{sanitise_text(name)}” is no workload that can be rolled back. Write one of: {examples}."
-        )
+        raise ProviderError(f"Unsupported workload kind “{sanitise_text(name)}”. Use one of: {examples}.")
     return match
 
 
@@ -155,16 +153,18 @@ def fetch_workload(access: ConnectionConfig) -> Workload:
 def fetch_by_ref(access: ConnectionConfig, ref: WorkloadRef) -> Workload:
     """Fetch the referenced workload. Raises ProviderError."""
     if ref.kind is HELM:
-        raise ProviderError(f"{ref} is a whole release, not a workload. Make a connection to deployment/NAME for that.")
+        raise ProviderError(
+            f"This action needs a single workload, but {ref} is a Helm release. Use a deployment/NAME connection."
+        )
     response = client.send_read(access, ref.path)
     if response.status == 404:
         raise ProviderError(
-            f"There is no {ref} in the namespace {ref.namespace}. Look at both names in the connection."
+            f"{ref} not found in namespace {ref.namespace}. Check the workload and namespace in the connection."
         )
     body = response.json() if response.ok else None
     if not isinstance(body, dict):
         raise client.API.build_read_error(
-            client.resolve_config(access), response, f"{ref} in the namespace {ref.namespace}"
+            client.resolve_config(access), response, f"{ref} in namespace {ref.namespace}"
         )
     return Workload(ref, body, _fetch_template_source(access, ref, dig(body, "spec", "workloadRef")))
 
@@ -175,11 +175,11 @@ def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_re
         return None
     kind, name = (
         str(dig(source_ref, "kind")),
-        client.require_valid_name(dig(source_ref, "name"), "the name of a workload"),
+        client.require_valid_name(dig(source_ref, "name"), "a workload name"),
     )
     if kind != DEPLOYMENT.title:
         raise ProviderError(
-            f"{ref} takes its pods from {sanitise_text(kind)}/{name}. The portal can change only those of a Deployment."
+            f"{ref} gets its pod template from {sanitise_text(kind)}/{name}. Only Deployment references are supported."
         )
     return fetch_by_ref(access, WorkloadRef(DEPLOYMENT, ref.namespace, name))
 

@@ -46,11 +46,11 @@ def measure_change(access: ConnectionConfig, params: Mapping[str, Any]) -> Measu
     common_urls = current_scores.keys() & baseline_scores.keys()
     if not common_urls:
         raise ProviderError(
-            f"The builds {_format_build(build)} and {_format_build(baseline)} have no page in common to compare."
+            f"Cannot compare builds {_format_build(build)} and {_format_build(baseline)}: they have no pages in common."
         )
     worst_change = min(current_scores[url] - baseline_scores[url] for url in common_urls)
     return Measurement(
-        worst_change, len(common_urls), f"{_format_build(build)} against {_format_build(baseline)}", run_at
+        worst_change, len(common_urls), f"{_format_build(build)} compared with {_format_build(baseline)}", run_at
     )
 
 
@@ -60,15 +60,15 @@ def _get_latest_build(
     branch = access.settings.get("branch") or str(project.get("baseBranch") or "main")
     builds = list_builds(access, project["id"], branch=branch)
     if not builds:
-        raise ProviderError(f"Lighthouse CI has no whole build of the branch {sanitise_text(branch)}.")
+        raise ProviderError(f"No completed Lighthouse CI build found for branch {sanitise_text(branch)}.")
     run_at = parse_timestamp(builds[0]["runAt"].replace("Z", "+00:00"))
     if run_at is None:
-        raise ProviderError("Lighthouse CI does not tell when its newest build was run.")
+        raise ProviderError("Lighthouse CI did not return a valid run time for the latest build.")
     if datetime.now(UTC) - run_at > timedelta(minutes=float(window_minutes)):
         run_at_text = run_at.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
-        message = f"Lighthouse CI has no build of {sanitise_text(branch)} in the last {window_minutes:g} min"
+        message = f"No Lighthouse CI build of {sanitise_text(branch)} in the last {window_minutes:g} min"
         raise ProviderError(
-            f"{message}; the newest, {_format_build(builds[0])}, is of {run_at_text}. Let it measure again."
+            f"{message}. The latest build, {_format_build(builds[0])}, ran at {run_at_text}. Run Lighthouse CI again."
         )
     return builds[0], run_at
 
@@ -81,9 +81,10 @@ def _get_baseline_build(
         baseline = fetch_ancestor(access, project["id"], build)
         if baseline is None:
             raise ProviderError(
-                f"Lighthouse CI has no earlier build to compare {_format_build(build)} with. Name a commit."
+                f"No earlier Lighthouse CI build to compare with {_format_build(build)}. Specify a baseline commit."
             )
         return baseline
+    # The server filters only by full SHA, so an abbreviated one is matched below.
     filters = {"hash": commit} if len(commit) == 40 else {}
     matches = [
         candidate
@@ -91,7 +92,7 @@ def _get_baseline_build(
         if str(dig(candidate, "hash")).startswith(commit)
     ]
     if not matches:
-        raise ProviderError(f"Lighthouse CI has no whole build of the commit {sanitise_text(commit)} among its newest.")
+        raise ProviderError(f"No recent completed Lighthouse CI build found for commit {sanitise_text(commit)}.")
     return matches[0]
 
 
@@ -103,7 +104,7 @@ def _select_page_scores(
     selected = {url: scores[url]} if url in scores else ({} if url else scores)
     if not selected:
         url_note = f" for {sanitise_text(url)}" if url else ""
-        raise ProviderError(f"The build {_format_build(build)} has no score in {params['category']}{url_note}.")
+        raise ProviderError(f"Build {_format_build(build)} has no {params['category']} score{url_note}.")
     return selected
 
 

@@ -51,18 +51,18 @@ def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
         allow_missing=True,
     )
     if project is None:
-        raise ProviderError(f"Lighthouse CI knows no project “{sanitise_text(slug_or_id)}”. Correct its slug or id.")
+        raise ProviderError(f"Lighthouse CI project “{sanitise_text(slug_or_id)}” not found. Check the slug or ID.")
     if not _UUID_RE.match(str(dig(project, "id"))):
-        raise ProviderError("Lighthouse CI answered with something that is not a project.")
+        raise ProviderError("Lighthouse CI returned an invalid project.")
     return dict(project)
 
 
 def list_builds(access: ConnectionConfig, project_id: str, **filters: str) -> list[dict[str, Any]]:
     """List the project's latest sealed builds, most recently run first. Raises ProviderError."""
     query: dict[str, str | int | None] = {"lifecycle": "sealed", "limit": MAX_BUILDS, **filters}
-    builds = get_json(access, f"/{project_id}/builds", query, "The list of builds")
+    builds = get_json(access, f"/{project_id}/builds", query, "The build list")
     if not isinstance(builds, list):
-        raise ProviderError("Lighthouse CI answered with something that is not a list of builds.")
+        raise ProviderError("Lighthouse CI returned an invalid build list.")
     valid_builds = [
         build for build in builds if _UUID_RE.match(str(dig(build, "id"))) and isinstance(dig(build, "runAt"), str)
     ]
@@ -72,7 +72,7 @@ def list_builds(access: ConnectionConfig, project_id: str, **filters: str) -> li
 def fetch_ancestor(access: ConnectionConfig, project_id: str, build: Mapping[str, Any]) -> dict[str, Any] | None:
     """Fetch the base branch build that the server compares `build` with, or None. Raises ProviderError."""
     path = f"/{project_id}/builds/{build['id']}/ancestor"
-    ancestor = get_json(access, path, subject="The build to compare with", allow_missing=True)
+    ancestor = get_json(access, path, subject="The baseline build", allow_missing=True)
     return dict(ancestor) if _UUID_RE.match(str(dig(ancestor, "id"))) else None
 
 
@@ -80,9 +80,9 @@ def fetch_scores(
     access: ConnectionConfig, project_id: str, build: Mapping[str, Any], category: str
 ) -> dict[str, float]:
     """Return a build's scores (0 to 100) in one category, by URL. Raises ProviderError."""
-    statistics = get_json(access, f"/{project_id}/builds/{build['id']}/statistics", subject="The scores of the build")
+    statistics = get_json(access, f"/{project_id}/builds/{build['id']}/statistics", subject="The build's scores")
     if not isinstance(statistics, list):
-        raise ProviderError("Lighthouse CI answered with something that is not a list of scores.")
+        raise ProviderError("Lighthouse CI returned an invalid score list.")
     # Servers before 0.4 report averages instead of the median run. -1 means “not measured”.
     by_name: dict[str, dict[str, float]] = {f"category_{category}_average": {}, f"category_{category}_median": {}}
     for statistic in statistics:

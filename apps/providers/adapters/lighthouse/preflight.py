@@ -12,7 +12,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     try:
         version_response = API.read(access, "/version")
         if not version_response.ok:
-            raise API.build_read_error(access, version_response, "The server's version")
+            raise API.build_read_error(access, version_response, "The server version")
         project = fetch_project(access)
         branch = access.settings.get("branch") or str(project.get("baseBranch") or "main")
         builds = list_builds(access, project["id"], branch=branch)
@@ -20,9 +20,9 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         return [Finding("error", str(error), "sign-in")]
     version = sanitise_text(version_response.body[:40].decode("utf-8", "replace"))
     name = sanitise_text(project.get("name") or project["id"])
-    findings = [Finding("ok", f"Lighthouse CI {version} answers; the project {name} is there.", "sign-in")]
+    findings = [Finding("ok", f"Connected to Lighthouse CI {version}. Found project {name}.", "sign-in")]
     if not builds:
-        message = f"It has no whole build of the branch {sanitise_text(branch)}: look whether the branch is right."
+        message = f"No completed builds found for branch {sanitise_text(branch)}. Check the branch name."
         return [*findings, Finding("warning", message, "builds")]
-    message = f"The newest build of the branch {sanitise_text(branch)} was run at {sanitise_text(builds[0]['runAt'])}."
+    message = f"The latest build of branch {sanitise_text(branch)} ran at {sanitise_text(builds[0]['runAt'])}."
     return [*findings, Finding("ok", message, "builds")]

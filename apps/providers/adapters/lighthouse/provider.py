@@ -9,17 +9,24 @@ from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, Connect
 
 CATEGORIES = ("performance", "accessibility", "best-practices", "seo", "pwa")
 CATEGORY_PARAMETER = Parameter("category", "Category", kind="choice", choices=CATEGORIES)
-URL_PARAMETER = Parameter("url", "Page", required=False, help="Address as it was measured; the worst page when empty.")
+URL_PARAMETER = Parameter(
+    "url", "Page", required=False, help="The URL as audited. Defaults to the lowest-scoring page."
+)
 # Lighthouse CI reports individual builds by run time, so there is no minimum window. A window without a build is
 # reported as unknown.
 SCORE_CHECK = Check("score", "Lighthouse score", parameters=(CATEGORY_PARAMETER, URL_PARAMETER), unit="points")
 CHANGE_CHECK = Check(
     "change",
-    "Change of the Lighthouse score",
+    "Lighthouse score change",
     parameters=(
         CATEGORY_PARAMETER,
         URL_PARAMETER,
-        Parameter("baseline", "Baseline", required=False, help="A commit; the base branch's build before when empty."),
+        Parameter(
+            "baseline",
+            "Baseline",
+            required=False,
+            help="A commit SHA. Defaults to the previous build on the base branch.",
+        ),
     ),
     unit="points",
 )
@@ -32,12 +39,12 @@ class Lighthouse(ReadOnlyProvider):
     name = "Lighthouse CI"
     default_base_url = API.default_base_url
     settings = (
-        Field("project", "Project", help="Its slug, as in the address of its page, or its id.", placeholder="portal"),
-        Field("branch", "Branch", required=False, help="Whose builds count; the project's base branch when empty."),
+        Field("project", "Project", help="The project slug (from its URL) or ID.", placeholder="portal"),
+        Field("branch", "Branch", required=False, help="The branch to check. Defaults to the project's base branch."),
     )
     credentials = (
-        Field("username", "User", required=False, help="Of Basic sign-in, “lhci” when empty."),
-        Field("password", "Password", required=False, help="Where the server has one."),
+        Field("username", "Username", required=False, help="For Basic authentication. Defaults to “lhci”."),
+        Field("password", "Password", required=False, help="Only needed if the server uses Basic authentication."),
     )
     checks = (SCORE_CHECK, CHANGE_CHECK)
     roles = ("metrics",)
@@ -59,8 +66,8 @@ class Lighthouse(ReadOnlyProvider):
             samples=measurement.page_count,
             as_of=measurement.run_at,
         )
-        pages_text = "1 page" if measurement.page_count == 1 else f"the worst of {measurement.page_count} pages"
-        build_reading = ("done", f"Of the build {measurement.build_label}, {pages_text}.")
+        pages_text = "1 page" if measurement.page_count == 1 else f"worst of {measurement.page_count} pages"
+        build_reading = ("done", f"Build {measurement.build_label} ({pages_text}).")
         return CheckResult(
             result.holds,
             result.message,

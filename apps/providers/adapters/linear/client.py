@@ -92,7 +92,7 @@ def run_query(
     """Return a query's `data`. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
     response = API.read(access, "/graphql", method="POST", body={"query": query, "variables": dict(variables or {})})
     if error := parse_error(access, response):
-        message = f"{subject or 'Linear'} could not be read. Linear says: “{error.message}” ({error.error_type})."
+        message = f"{subject or 'Linear'} could not be read. Linear error: “{error.message}” ({error.error_type})."
         is_not_found = NOT_FOUND_RE.search(error.message)
         raise (AccessDeniedError if is_not_found or error.error_type in PERMANENT_ERROR_TYPES else ProviderError)(
             message
@@ -101,7 +101,7 @@ def run_query(
         raise API.build_read_error(access, response, subject or "Linear")
     data = dig(response.json(), "data")
     if not isinstance(data, dict):
-        raise ProviderError("Linear answered with something that is not the data that was asked for.")
+        raise ProviderError("Linear returned a response with no data.")
     return data
 
 

@@ -31,11 +31,11 @@ def parse_issue_url(url: str) -> str:
 
 def fetch_status(access: ConnectionConfig, identifier: str) -> IssueStatus:
     """Fetch an issue's current status. Raises ProviderError."""
-    issue = dig(run_query(access, ISSUE_STATUS_QUERY, {"id": identifier}, f"The issue {identifier}"), "issue")
+    issue = dig(run_query(access, ISSUE_STATUS_QUERY, {"id": identifier}, f"Issue {identifier}"), "issue")
     if issue is None:
-        raise AccessDeniedError(f"Linear has no issue {identifier}, or the token may not see it.")
+        raise AccessDeniedError(f"Issue {identifier} not found in Linear, or the token does not have access to it.")
     if (status := _parse_status(issue)) is None:
-        raise ProviderError("Linear answered with something that is not an issue.")
+        raise ProviderError("Linear returned an invalid issue.")
     return status
 
 
@@ -52,10 +52,6 @@ def _parse_status(issue: Any) -> IssueStatus | None:
     closed_at_text = dig(issue, "completedAt") or dig(issue, "canceledAt")
     closed_at = parse_timestamp(closed_at_text) if isinstance(closed_at_text, str) else None
     status_name = sanitise_text(dig(issue, "state", "name"))
-    return IssueStatus(
-        identifier.upper(),
-        status_name,
-        state_type == COMPLETED_TYPE or state_type in CANCELLED_TYPES,
-        state_type == COMPLETED_TYPE,
-        closed_at,
-    )
+    is_done = state_type == COMPLETED_TYPE
+    is_closed = is_done or state_type in CANCELLED_TYPES
+    return IssueStatus(identifier.upper(), status_name, is_closed, is_done, closed_at)

@@ -60,10 +60,10 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     issue = search.find_by_id(access, "issue", derive_entity_id(attempt)) if attempt else None
     if not attempt:
-        search.get_team(access)
+        search.get_team(access)  # raises if the team does not exist
     if issue is None:
-        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
-    summary = f"The issue {sanitise_text(dig(issue, 'identifier'))} is there: {sanitise_text(dig(issue, 'title'))}."
+        return Observation(ObservedState.OTHER, "The issue has not been created yet.", {"issue": "absent"})
+    summary = f"Issue {sanitise_text(dig(issue, 'identifier'))} exists: {sanitise_text(dig(issue, 'title'))}."
     return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "url") or "")})
 
 
@@ -88,7 +88,7 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         issue_input["assigneeId"] = _read_prerequisite(partial(search.get_user_id, access, params["assignee"]))
     response = send_mutation(access, attempt, CREATE_ISSUE_MUTATION, {"input": issue_input})
     outcome = outcomes.from_response(
-        access, response, "issueCreate", "issue", f"make an issue in {sanitise_text(dig(team, 'key'))}"
+        access, response, "issueCreate", "issue", f"create an issue in {sanitise_text(dig(team, 'key'))}"
     )
     return _accept_if_already_created(access, "issue", attempt, outcome)
 
@@ -96,11 +96,13 @@ def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     identifier = call.parameters["issue"]
     if not attempt:
-        search.get_issue(access, identifier)
+        search.get_issue(access, identifier)  # raises if the issue does not exist
     comment = search.find_by_id(access, "comment", derive_entity_id(attempt)) if attempt else None
     if comment is None:
-        return Observation(ObservedState.OTHER, f"The comment is not on {identifier} yet.", {"comment": "absent"})
-    return Observation(ObservedState.DESIRED, f"The comment is on {identifier}.", {"comment": "made"})
+        return Observation(
+            ObservedState.OTHER, f"The comment has not been added to {identifier} yet.", {"comment": "absent"}
+        )
+    return Observation(ObservedState.DESIRED, f"The comment was added to {identifier}.", {"comment": "made"})
 
 
 def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -132,12 +134,14 @@ def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
         "title": params["title"],
     }
     response = send_mutation(access, attempt, CREATE_ATTACHMENT_MUTATION, {"input": attachment_input})
-    outcome = outcomes.from_response(access, response, "attachmentCreate", "attachment", f"link {params['issue']}")
+    outcome = outcomes.from_response(
+        access, response, "attachmentCreate", "attachment", f"add a link to {params['issue']}"
+    )
     if outcome.kind is OutcomeKind.REJECTED and (
         existing := _try_lookup(search.find_link, access, params["issue"], params["url"])
     ):
         return outcomes.build_already_applied(
-            f"{params['issue']} has a link to {sanitise_text(params['url'])} already.", existing
+            f"{params['issue']} already has a link to {sanitise_text(params['url'])}.", existing
         )
     return outcome
 
@@ -158,7 +162,7 @@ def _apply_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     response = send_mutation(
         access, attempt, UPDATE_ISSUE_MUTATION, {"id": issue["id"], "input": {"stateId": target_status["id"]}}
     )
-    operation = f"set {params['issue']} to “{sanitise_text(dig(target_status, 'name'))}”"
+    operation = f"move {params['issue']} to “{sanitise_text(dig(target_status, 'name'))}”"
     outcome = outcomes.from_response(access, response, "issueUpdate", "issue", operation)
     if outcome.kind is OutcomeKind.SUCCEEDED:
         actual_status_id = dig(response.json(), "data", "issueUpdate", "issue", "state", "id")
@@ -174,7 +178,7 @@ def _accept_if_already_created(
     if outcome.kind is OutcomeKind.REJECTED and (
         existing := _try_lookup(search.find_by_id, access, entity_type, derive_entity_id(attempt))
     ):
-        return outcomes.build_already_applied(f"Linear has the {entity_type} of this step already.", existing)
+        return outcomes.build_already_applied(f"This step's {entity_type} already exists in Linear.", existing)
     return outcome
 
 
@@ -187,6 +191,7 @@ def _try_lookup(lookup: Callable[..., Any], *args: Any) -> Any:
 
 
 def _read_prerequisite(read: Callable[[], T]) -> T:
+    """Run a read that must precede the mutation. A temporary failure raises PrerequisiteReadError."""
     try:
         return read()
     except (NotSentError, AccessDeniedError):

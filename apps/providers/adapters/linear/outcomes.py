@@ -23,7 +23,7 @@ DEFAULT_RETRY_SECONDS = 60.0  # if Linear gives no reset time
 def from_response(access: ConnectionConfig, response: Response, field: str, entity_key: str, operation: str) -> Outcome:
     """Return the outcome of a mutation whose result is at `data.<field>.<entity_key>`.
 
-    `operation` completes “asked to …”.
+    `operation` is a verb phrase, such as "comment on PP-12".
     """
     if (error := parse_error(access, response)) is not None:
         return _from_error(response, error.error_type, error.message, operation)
@@ -34,13 +34,13 @@ def from_response(access: ConnectionConfig, response: Response, field: str, enti
     if dig(payload, "success") is not True or not isinstance(dig(entity, "id"), str):
         return ambiguous_outcome(
             (
-                f"Linear answered {response.status}, but did not confirm it when asked to {operation}. "
+                f"Linear returned {response.status}, but did not confirm the request to {operation}. "
                 f"{UNKNOWN_EFFECT_MESSAGE}"
             ),
             response,
         )
     identifier = sanitise_text(dig(entity, "identifier") or "")
-    message = f"Linear did it when asked to {operation}{f': it is {identifier}' if identifier else ''}."
+    message = f"Linear completed the request to {operation}{f': {identifier}' if identifier else ''}."
     evidence = {entity_key: dig(entity, "id"), **({"identifier": identifier} if identifier else {})}
     url = str(dig(entity, "url") or "")
     return Outcome(OutcomeKind.SUCCEEDED, message, response.status, evidence=evidence, external_url=url)
@@ -53,17 +53,22 @@ def build_already_applied(message: str, entity: Any) -> Outcome:
 
 
 def _from_error(response: Response, error_type: str, error_text: str, operation: str) -> Outcome:
-    prefix = f"Linear answered {response.status} when asked to {operation}: “{error_text}” ({error_type})."
+    prefix = f"The request to {operation} failed. Linear returned {response.status}: “{error_text}” ({error_type})."
     if error_type == RATE_LIMITED:
         requested_delay = get_retry_delay(response)
         delay = min(DEFAULT_RETRY_SECONDS if requested_delay is None else requested_delay, MAX_WAIT_SECONDS)
-        message = f"{prefix} Nothing was changed; it asks to try again later."
+        message = f"{prefix} Nothing was changed. Try again later."
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, delay, retryable=True)
     if error_type == "usage limit exceeded":
-        message = f"{prefix} Nothing was changed. The plan's limit is reached: archive issues or upgrade."
+        message = (
+            f"{prefix} Nothing was changed. The Linear plan's limit has been reached. Archive issues or upgrade "
+            "the plan."
+        )
         return rejected_outcome(message, needs_operator=True, response=response)
     if error_type in ("authentication error", "forbidden"):
-        return rejected_outcome(f"{prefix} Nothing was changed. Check the token and its rights.", response=response)
+        return rejected_outcome(
+            f"{prefix} Nothing was changed. Check the token and its permissions.", response=response
+        )
     if error_type in PERMANENT_ERROR_TYPES:
         return rejected_outcome(f"{prefix} Nothing was changed.", response=response)
     return ambiguous_outcome(f"{prefix} {UNKNOWN_EFFECT_MESSAGE}", response)
@@ -73,8 +78,8 @@ def build_unconfirmed(response: Response, operation: str) -> Outcome:
     """Return an unknown outcome for a successful response that shows a different status than requested."""
     return ambiguous_outcome(
         (
-            f"Linear answered {response.status} when asked to {operation}, but shows another status. "
-            f"{UNKNOWN_EFFECT_MESSAGE}"
+            f"Linear returned {response.status} for the request to {operation}, but reports a different "
+            f"status. {UNKNOWN_EFFECT_MESSAGE}"
         ),
         response,
     )

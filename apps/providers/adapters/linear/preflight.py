@@ -18,16 +18,19 @@ LOW_RATE_LIMIT_FRACTION = 0.05
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
     try:
-        body = run_query(access, VIEWER_QUERY, subject="Who the token belongs to")
+        body = run_query(access, VIEWER_QUERY, subject="The token's user")
         name = dig(body, "viewer", "name")
         if not isinstance(name, str):
-            raise ProviderError("Linear answered with something that does not say whose token this is.")
+            raise ProviderError("Linear did not return the token's user.")
     except ProviderError as error:
-        message = f"{error} A personal API key is sent as it is, an OAuth token after “Bearer”: look which one this is."
+        message = (
+            f"{error} Check that the authentication method matches the credential: personal API key or OAuth token."
+        )
         return [Finding("error", message, "sign-in")]
     token_type = "an OAuth token" if build_authorization_header(access).startswith("Bearer ") else "a personal API key"
     message = (
-        f"Signed in to {sanitise_text(dig(body, 'organization', 'name'))} as {sanitise_text(name)} with {token_type}."
+        f"Authenticated with {sanitise_text(dig(body, 'organization', 'name'))} as {sanitise_text(name)} "
+        f"using {token_type}."
     )
     findings = [Finding("ok", message, "sign-in"), _describe_permissions(token_type)]
     return [*findings, *_check_team(access), *_check_plan(access), *_check_rate_limits(access)]
@@ -36,11 +39,9 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _describe_permissions(token_type: str) -> Finding:
     """Report that write permissions and, for OAuth, the token's expiry cannot be queried."""
     expiry_note = (
-        " An OAuth token ends after a while: Linear does not say when." if token_type == "an OAuth token" else ""  # noqa: S105
+        " OAuth tokens expire, and Linear does not report the expiry date." if token_type == "an OAuth token" else ""  # noqa: S105
     )
-    return Finding(
-        "ok", f"Linear tells only when it is used whether the token may write and comment.{expiry_note}", "rights"
-    )
+    return Finding("ok", f"Write and comment permissions cannot be verified until first use.{expiry_note}", "rights")
 
 
 def _check_team(access: ConnectionConfig) -> list[Finding]:
@@ -50,7 +51,7 @@ def _check_team(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("error", str(error), "team")]
     names = ", ".join(sanitise_text(dig(state, "name")) for state in dig(states, "team", "states", "nodes") or [])
-    return [Finding("ok", f"The team {sanitise_text(dig(team, 'name'))} is there, with the statuses {names}.", "team")]
+    return [Finding("ok", f"Found team {sanitise_text(dig(team, 'name'))}. Statuses: {names}.", "team")]
 
 
 def _check_plan(access: ConnectionConfig) -> list[Finding]:
@@ -63,10 +64,10 @@ def _check_plan(access: ConnectionConfig) -> list[Finding]:
     if dig(workspace, "subscription") is not None or not isinstance(issue_count, int):
         return []
     message = (
-        f"The workspace has no paid plan, which allows about {FREE_PLAN_ISSUE_LIMIT} issues; "
-        f"{issue_count} have been made in it."
+        f"The workspace is on the free plan, which allows about {FREE_PLAN_ISSUE_LIMIT} issues ({issue_count} "
+        "created so far)."
     )
-    return [Finding("warning", f"{message} Beyond that Linear makes no more.", "plan")]
+    return [Finding("warning", f"{message} Linear rejects new issues above that limit.", "plan")]
 
 
 def _check_rate_limits(access: ConnectionConfig) -> list[Finding]:
@@ -78,6 +79,6 @@ def _check_rate_limits(access: ConnectionConfig) -> list[Finding]:
     for budget in RATE_LIMIT_BUDGETS:
         remaining, limit = (response.headers.get(f"x-ratelimit-{budget}-{name}", "") for name in ("remaining", "limit"))
         if remaining.isdigit() and limit.isdigit() and int(remaining) < int(limit) * LOW_RATE_LIMIT_FRACTION:
-            message = f"Only {remaining} of {limit} {budget} are left in this hour."
+            message = f"Rate limit nearly reached for {budget}: {remaining} of {limit} remaining this hour."
             findings.append(Finding("warning", message, "rate-limit"))
     return findings

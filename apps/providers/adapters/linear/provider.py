@@ -32,11 +32,11 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
 HELP_TEXTS = trackers.TrackerHelpTexts(
     name="Linear",
-    issue="Its identifier, such as PP-12.",
-    assignee="The person's e-mail address in Linear.",
-    status="As the issue's team calls it, such as In Progress.",
-    first_status="The team's first one when empty.",
-    labels="Names of labels that there are.",
+    issue="The issue identifier, such as PP-12.",
+    assignee="The user's email address in Linear.",
+    status="The status name in Linear, such as In Progress.",
+    first_status="Defaults to the team's initial status.",
+    labels="Names of existing labels.",
 )
 
 
@@ -47,18 +47,19 @@ class Linear(Provider):
     name = "Linear"
     default_base_url = API.default_base_url
     settings = (
-        Field("team", "Team", help="Its key, as it stands before the number of an issue, or its id.", placeholder="PP"),
+        Field("team", "Team", help="The team key (such as PP for issue PP-12) or ID.", placeholder="PP"),
         Field(
             "sign_in",
-            "Sign in with",
+            "Authentication method",
             required=False,
-            help="When empty, a token that begins with lin_oauth_ is an OAuth token, any other a personal key.",
+            help="Leave blank to detect automatically: tokens starting with lin_oauth_ are OAuth tokens, others "
+            "are personal API keys.",
             kind="choice",
             choices=("personal API key", "OAuth token"),
         ),
     )
     credentials = (
-        Field("token", "API key or token", help="Needs the rights to read and to write.", placeholder="lin_api_…"),
+        Field("token", "API key or token", help="Requires read and write permissions.", placeholder="lin_api_…"),
         WEBHOOK_SECRET,
     )
     # Linear-Delivery is unsigned and webhookId identifies the webhook, so deliveries are deduplicated by content.
@@ -74,7 +75,7 @@ class Linear(Provider):
         if not errors and "issue" in call.parameters and (error := validate_issue_reference(call.parameters["issue"])):
             errors.append(error)
         if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            errors.append("“url” must be a web address.")
+            errors.append("“url” must be an HTTP or HTTPS URL.")
         return errors
 
     def check_problems(self, call: ActionCall) -> Sequence[str]:

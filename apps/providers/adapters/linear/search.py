@@ -43,16 +43,16 @@ def validate_issue_reference(reference: Any) -> str:
     """Return an error message if `reference` is neither an issue identifier nor a UUID, or ""."""
     if UUID_RE.match(str(reference)) or IDENTIFIER_RE.match(str(reference)):
         return ""
-    return f"“{sanitise_text(reference)}” cannot be a Linear issue: write its identifier, such as PP-12, or its id."
+    return f"Invalid Linear issue “{sanitise_text(reference)}”: expected an identifier such as PP-12, or an ID."
 
 
 def get_issue(access: ConnectionConfig, name: str) -> Any:
     """Fetch an issue by identifier or ID. Raises AccessDeniedError if it does not exist."""
-    issue = dig(run_query(access, ISSUE_QUERY, {"id": name}, f"The issue {name}"), "issue")
+    issue = dig(run_query(access, ISSUE_QUERY, {"id": name}, f"Issue {name}"), "issue")
     if issue is None:
-        raise AccessDeniedError(f"Linear has no issue {name}, or the token may not see it.")
+        raise AccessDeniedError(f"Issue {name} not found in Linear, or the token does not have access to it.")
     if not isinstance(dig(issue, "id"), str) or not isinstance(dig(issue, "state", "name"), str):
-        raise ProviderError("Linear answered with something that is not an issue.")
+        raise ProviderError("Linear returned an invalid issue.")
     return issue
 
 
@@ -63,21 +63,19 @@ def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> Any:
     """
     query = {"issue": ISSUE_QUERY, "comment": COMMENT_QUERY}[kind]
     try:
-        entity = dig(run_query(access, query, {"id": entity_id}, f"The {kind} that this step makes"), kind)
+        entity = dig(run_query(access, query, {"id": entity_id}, f"This step's {kind}"), kind)
     except AccessDeniedError as error:
         if NOT_FOUND_RE.search(str(error)):
             return None
         raise
     if entity is not None and dig(entity, "id") != entity_id:
-        raise ProviderError(f"Linear answered with another {kind} than the one that was asked for.")
+        raise ProviderError(f"Linear returned a different {kind} from the one requested.")
     return entity
 
 
 def find_link(access: ConnectionConfig, name: str, url: str) -> Any:
     """Return the issue's attachment with this URL, or None. Raises ProviderError."""
-    for attachment in _fetch_all_nodes(
-        access, LINKS_QUERY, name, "issue", "attachments", f"The links of the issue {name}"
-    ):
+    for attachment in _fetch_all_nodes(access, LINKS_QUERY, name, "issue", "attachments", f"The links on issue {name}"):
         if dig(attachment, "url") == url:
             return attachment
     return None
@@ -93,8 +91,10 @@ def resolve_status(access: ConnectionConfig, team_id: str, name: str) -> Any:
     ]
     if len(matches) != 1:
         available = ", ".join(sanitise_text(dig(status, "name")) for status in statuses)
-        problem = "several statuses" if matches else "no status"
-        raise AccessDeniedError(f"The team has {problem} called “{sanitise_text(name)}”. It has: {available}.")
+        problem = "multiple statuses" if matches else "no status"
+        raise AccessDeniedError(
+            f"The team has {problem} named “{sanitise_text(name)}”. Available statuses: {available}."
+        )
     return matches[0]
 
 
@@ -106,34 +106,36 @@ def get_team(access: ConnectionConfig) -> Any:
         nodes = [team] if team else []
     else:
         nodes = dig(
-            run_query(access, TEAM_BY_KEY_QUERY, {"key": key_or_id.upper()}, f"The team {sanitise_text(key_or_id)}"),
+            run_query(access, TEAM_BY_KEY_QUERY, {"key": key_or_id.upper()}, f"Team {sanitise_text(key_or_id)}"),
             "teams",
             "nodes",
         )
         if not isinstance(nodes, list):
-            raise ProviderError("Linear answered with something that is not a list of teams.")
+            raise ProviderError("Linear returned an invalid team list.")
     if not nodes or not isinstance(dig(nodes, 0, "id"), str):
-        raise AccessDeniedError(f"Linear has no team “{sanitise_text(key_or_id)}”, or the token may not see it.")
+        raise AccessDeniedError(
+            f"Team “{sanitise_text(key_or_id)}” not found in Linear, or the token does not have access to it."
+        )
     return nodes[0]
 
 
 def get_label_id(access: ConnectionConfig, team_id: str, name: str) -> str:
     """Return the ID of a team or workspace label. Raises AccessDeniedError if it does not exist."""
     nodes = (
-        dig(run_query(access, LABELS_QUERY, {"name": name}, f"The label {sanitise_text(name)}"), "issueLabels", "nodes")
+        dig(run_query(access, LABELS_QUERY, {"name": name}, f"Label {sanitise_text(name)}"), "issueLabels", "nodes")
         or []
     )
     matches = [label for label in nodes if dig(label, "team", "id") in (team_id, None)]
     if not matches:
-        raise AccessDeniedError(f"Linear has no label “{sanitise_text(name)}” for this team.")
+        raise AccessDeniedError(f"Label “{sanitise_text(name)}” not found for this Linear team.")
     return str(dig(matches, 0, "id"))
 
 
 def get_user_id(access: ConnectionConfig, email: str) -> str:
     """Return the ID of the user with this email. Raises AccessDeniedError if there is none."""
-    nodes = dig(run_query(access, USERS_QUERY, {"email": email}, "The person"), "users", "nodes") or []
+    nodes = dig(run_query(access, USERS_QUERY, {"email": email}, "The user"), "users", "nodes") or []
     if not nodes:
-        raise AccessDeniedError(f"Nobody in Linear has the address {sanitise_text(email)}.")
+        raise AccessDeniedError(f"No Linear user found with the email address {sanitise_text(email)}.")
     return str(dig(nodes, 0, "id"))
 
 
@@ -146,10 +148,12 @@ def _fetch_all_nodes(
     for _ in range(MAX_PAGES):
         parent = dig(run_query(access, query, {"id": parent_id, "after": cursor}, subject), parent_field)
         if parent is None:
-            raise AccessDeniedError(f"{subject} could not be read: Linear has none, or the token may not see them.")
+            raise AccessDeniedError(
+                f"{subject} could not be read: Linear returned no results, or the token does not have access."
+            )
         nodes = dig(parent, connection_field, "nodes")
         if not isinstance(nodes, list):
-            raise ProviderError(f"{subject} could not be read: Linear answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: expected a list in Linear's response.")
         all_nodes += nodes
         cursor = dig(parent, connection_field, "pageInfo", "endCursor")
         if not dig(parent, connection_field, "pageInfo", "hasNextPage") or not cursor:

@@ -56,7 +56,7 @@ def send_emails(access: ConnectionConfig, parameters: Mapping[str, Any], attempt
     with session.open_session(access, attempt.deadline_seconds) as server:
         for index, recipient in enumerate(recipients):
             remaining_seconds = deadline - time.monotonic()
-            code, reply = NOT_SENT, "the time was over" if remaining_seconds <= 0 else "it was stopped before"
+            code, reply = NOT_SENT, "timed out" if remaining_seconds <= 0 else "stopped before sending"
             if remaining_seconds > 0 and attempt.permit():
                 server.set_timeout(remaining_seconds)
                 code, reply = _submit_email(
@@ -64,9 +64,9 @@ def send_emails(access: ConnectionConfig, parameters: Mapping[str, Any], attempt
                 )
             report.record_reply(recipient, code, reply)
             if code in (NOT_SENT, REPLY_LOST):
-                report.deferred |= dict.fromkeys(recipients[index + 1 :], reply or "the connection had ended")
+                report.deferred |= dict.fromkeys(recipients[index + 1 :], reply or "connection closed")
                 break
-    session.log_line(access, f"← took {len(report.accepted)} of {len(recipients)} mails")
+    session.log_line(access, f"← accepted {len(report.accepted)} of {len(recipients)} emails")
     return build_outcome(session.get_server_name(access), report, len(recipients))
 
 
@@ -75,10 +75,10 @@ def build_outcome(server_name: str, report: DeliveryReport, total: int) -> Outco
     # If no recipient was accepted, the rejections may be about the sender instead of the mailboxes.
     evidence = {"taken": report.accepted, "gone": report.unknown_mailboxes if report.accepted else []}
     undelivered = {**report.rejected, **report.deferred}
-    summary = f"{server_name} took {_format_accepted_count(len(report.accepted), total)}."
+    summary = f"{server_name} accepted {_format_accepted_count(len(report.accepted), total)}."
     if report.unconfirmed:
         message = (
-            f"{summary} The connection broke while it took the one to {report.unconfirmed}. "
+            f"{summary} The connection was lost while sending to {report.unconfirmed}. "
             f"{_format_undelivered(undelivered)}{UNKNOWN_EFFECT_MESSAGE}"
         )
         return Outcome(OutcomeKind.AMBIGUOUS, message, retryable=True, evidence=evidence)
@@ -92,12 +92,14 @@ def build_outcome(server_name: str, report: DeliveryReport, total: int) -> Outco
             evidence=evidence,
         )
     if report.accepted:
-        message = f"{summary} {_format_undelivered(undelivered)}Send it to them again, and to nobody else."
+        message = f"{summary} {_format_undelivered(undelivered)}Resend to these recipients only."
         return Outcome(OutcomeKind.AMBIGUOUS, message, retryable=True, evidence=evidence)
     if not report.deferred:
-        rejection = rejected_outcome(f"{server_name} refused it. {_format_undelivered(undelivered)}Nothing was sent.")
+        rejection = rejected_outcome(
+            f"{server_name} rejected the email. {_format_undelivered(undelivered)}Nothing was sent."
+        )
         return Outcome(rejection.kind, rejection.message, status=report.rejection_code, evidence=evidence)
-    message = f"{server_name} takes no mail just now. {_format_undelivered(undelivered)}Nothing was sent."
+    message = f"{server_name} is temporarily not accepting email. {_format_undelivered(undelivered)}Nothing was sent."
     return Outcome(
         OutcomeKind.RETRY_LATER, message, retry_after_seconds=RETRY_DELAY_SECONDS, retryable=True, evidence=evidence
     )
@@ -126,7 +128,7 @@ def _submit_email(
             server.rset()
             return code, session.format_reply(reply)
     except (smtplib.SMTPException, OSError):
-        return NOT_SENT, "the connection had ended"
+        return NOT_SENT, "connection closed"
     try:
         code, reply = server.data(body)
     except smtplib.SMTPDataError as error:
@@ -138,12 +140,12 @@ def _submit_email(
 
 def _format_accepted_count(accepted: int, total: int) -> str:
     if accepted == total:
-        return "the mail" if total == 1 else f"all {total} mails"
-    return f"{accepted} of {total} mails" if accepted else "no mail"
+        return "the email" if total == 1 else f"all {total} emails"
+    return f"{accepted} of {total} emails" if accepted else "no emails"
 
 
 def _format_undelivered(undelivered: Mapping[str, str]) -> str:
     """List the undelivered recipients with their reasons, followed by a space."""
     entries = [f"{recipient} ({reason})" for recipient, reason in list(undelivered.items())[:MAX_LISTED_RECIPIENTS]]
     overflow = [f"{len(undelivered) - MAX_LISTED_RECIPIENTS} more"] if len(undelivered) > MAX_LISTED_RECIPIENTS else []
-    return f"Not to {', '.join([*entries, *overflow])}. " if undelivered else ""
+    return f"Not sent to {', '.join([*entries, *overflow])}. " if undelivered else ""

@@ -55,7 +55,7 @@ def build_email(
 def get_envelope_address(address: str) -> str:
     """Return the SMTP envelope address: no display name, and an IDNA-encoded domain."""
     mailbox = parse_email_address(address)
-    assert mailbox is not None, "addresses are checked before"
+    assert mailbox is not None, "the caller validates email addresses"
     local_part, _, domain = str(mailbox.addr_spec).rpartition("@")
     return f"{local_part}@{domain.encode('idna').decode() if not domain.isascii() else domain}"
 

@@ -33,15 +33,15 @@ from rollback_portal.sdk.outcomes import (
 )
 from rollback_portal.sdk.shared import emails
 
-UNOBSERVABLE_MESSAGE = "A mail server does not tell which mails it has taken before."
+UNOBSERVABLE_MESSAGE = "SMTP servers do not report which emails they have already accepted."
 CHECK_TIMEOUT_SECONDS = 15.0
 SEND_ACTION = Action(
     name="send",
-    title="Send a mail",
+    title="Send an email",
     parameters=emails.EMAIL_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="A mail cannot be called back. Send a correction.",
+    undo="Emails cannot be recalled. Send a correction.",
     usual_seconds=2,
     gives_up_seconds=300,
     settle_seconds=1,
@@ -53,19 +53,22 @@ class Mail(Provider):
     """One account on an SMTP server."""
 
     slug = "mail"
-    name = "Mail server (SMTP)"
+    name = "Email server (SMTP)"
     address_schemes = session.SCHEMES
-    address_example = "smtp://mail.example.com:587, or smtps://mail.example.com:465"
+    address_example = "smtp://mail.example.com:587 or smtps://mail.example.com:465"
     settings = (
         Field(
-            "sender", "Sender", help="An address that this account may send from.", placeholder="Ops <ops@example.com>"
+            "sender",
+            "Sender",
+            help="An email address that this account is allowed to send from.",
+            placeholder="Ops <ops@example.com>",
         ),
-        Field("reply_to", "Answers go to", required=False, placeholder="support@example.com"),
+        Field("reply_to", "Reply-to address", required=False, placeholder="support@example.com"),
         Field(
             "user",
-            "User",
+            "Username",
             required=False,
-            help="Empty for a server that asks for no password.",
+            help="Leave blank if the server does not require authentication.",
             placeholder="ops@example.com",
         ),
         Field(
@@ -74,10 +77,10 @@ class Mail(Provider):
             required=False,
             kind="choice",
             choices=(session.STARTTLS, session.NO_ENCRYPTION),
-            help="STARTTLS unless chosen otherwise. With an address that begins with smtps:// it does not matter.",
+            help="Defaults to STARTTLS. Ignored for smtps:// URLs.",
         ),
     )
-    credentials = (Field("password", "Password", required=False, help="Many services want one that is for apps."),)
+    credentials = (Field("password", "Password", required=False, help="Many providers require an app password."),)
     account_settings = ("user",)
     actions = (SEND_ACTION,)
     roles = ("mail",)
@@ -91,7 +94,7 @@ class Mail(Provider):
         sender = access.settings.get("sender", "")
         if not emails.get_sender_domain(sender):
             return [
-                Finding("error", f"The sender “{sanitise_text(sender)}” is not a mail address. Correct it.", "sender")
+                Finding("error", f"Invalid sender “{sanitise_text(sender)}”: enter a valid email address.", "sender")
             ]
         try:
             with session.open_session(access, CHECK_TIMEOUT_SECONDS) as server:
@@ -101,25 +104,24 @@ class Mail(Provider):
         except ProviderError as error:
             return [Finding("error", str(error), "sign-in")]
         except (smtplib.SMTPException, OSError) as error:
-            return [Finding("error", f"The server broke the connection off ({sanitise_text(error)}).", "sign-in")]
-        findings = [Finding("ok", "The server lets the portal in.", "sign-in")]
+            return [Finding("error", f"The server closed the connection ({sanitise_text(error)}).", "sign-in")]
+        findings = [Finding("ok", "Connected to the SMTP server.", "sign-in")]
         if not is_encrypted:
             findings.append(
-                Finding("warning", "The connection is not encrypted: mails and password can be read.", "tls")
+                Finding(
+                    "warning", "The connection is not encrypted. Emails and the password are sent in plain text.", "tls"
+                )
             )
         if code >= 400:
-            message = (
-                f"The server does not take {sanitise_text(sender)} as the sender: "
-                f"{code} “{session.format_reply(reply)}”."
-            )
+            message = f"The server rejected the sender {sanitise_text(sender)}: {code} “{session.format_reply(reply)}”."
             return [*findings, Finding("error", message, "sender")]
-        return [*findings, Finding("ok", f"The server takes {sanitise_text(sender)} as the sender.", "sender")]
+        return [*findings, Finding("ok", f"The server accepts {sanitise_text(sender)} as the sender.", "sender")]
 
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Report the effect as unreadable. During planning nothing has been sent, so that is reported instead."""
         if not attempt:
-            return Observation(ObservedState.OTHER, "No mail has been sent yet.")
+            return Observation(ObservedState.OTHER, "No email has been sent yet.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
     @always_returns_outcome
@@ -127,16 +129,14 @@ class Mail(Provider):
         """Send one email per recipient."""
         sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
         if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
-            return rejected_outcome(
-                "Sender or answer address of the connection is not a mail address. Nothing was sent."
-            )
+            return rejected_outcome("The connection's sender or reply-to address is invalid. Nothing was sent.")
         return smtp_delivery.send_emails(access, call.parameters, attempt)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Treat the server's acceptance as success. Delivery itself cannot be verified."""
-        message = "The mail server took the mails. What cannot be delivered comes back to the sender's mailbox."
+        message = "The SMTP server accepted the emails. Any bounces go to the sender's mailbox."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that sent emails cannot be recalled."""
-        return ("Mails that were sent stay sent.",)
+        return ("Sent emails cannot be recalled.",)

@@ -48,7 +48,7 @@ class SmtpSession(smtplib.SMTP):
 
 def get_server_name(access: ConnectionConfig) -> str:
     """Return the server's name for use in messages."""
-    return access.name or "The mail server"
+    return access.name or "The SMTP server"
 
 
 @contextmanager
@@ -80,7 +80,7 @@ def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
     try:
         host, port = egress_policy.parse_host_and_port(access.base_url, SCHEMES)
     except egress_policy.AddressNotAllowedError as policy_error:
-        raise NotSentError(f"{server_name} was not called: {policy_error}") from None
+        raise NotSentError(f"Connection to {server_name} blocked: {policy_error}") from None
     log_line(access, f"→ connecting to {host}:{port}")
     implicit_tls = urlsplit(access.base_url).scheme == "smtps" or port == IMPLICIT_TLS_PORT
     sock = open_socket(host, port, server_name, secure=implicit_tls, timeout=timeout)
@@ -95,7 +95,8 @@ def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
     except smtplib.SMTPNotSupportedError:
         sock.close()
         raise AccessDeniedError(
-            f"{server_name} takes no password on this connection. Choose another port or encryption."
+            f"{server_name} does not support authentication on this connection. Try a different port or "
+            "encryption setting."
         ) from None
     except smtplib.SMTPResponseException as error:
         sock.close()
@@ -103,7 +104,7 @@ def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
     except (smtplib.SMTPException, OSError) as error:
         sock.close()
         raise NotSentError(
-            f"{server_name} did not let the portal in ({sanitise_text(error) or type(error).__name__})."
+            f"Could not open a session with {server_name} ({sanitise_text(error) or type(error).__name__})."
         ) from None
     except BaseException:
         sock.close()
@@ -114,8 +115,8 @@ def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
 def _start_tls(smtp: SmtpSession, server_name: str) -> None:
     if not smtp.has_extn("starttls"):
         message = (
-            f"{server_name} offers no encryption here. Use smtps://…:465, "
-            f"or choose “{NO_ENCRYPTION}” in your own network."
+            f"{server_name} does not support STARTTLS on this port. Use smtps://…:465, or set encryption to "
+            f"“{NO_ENCRYPTION}” on a private network."
         )
         raise AccessDeniedError(message)
     smtp.starttls(context=certificates.create_ssl_context())
@@ -124,7 +125,7 @@ def _start_tls(smtp: SmtpSession, server_name: str) -> None:
 
 def _classify_error(server_name: str, error: smtplib.SMTPResponseException) -> NotSentError | AccessDeniedError:
     """Return AccessDeniedError for a permanent failure (5xx), and NotSentError for a temporary one."""
-    message = f"{server_name} answered {error.smtp_code}: “{format_reply(error.smtp_error)}”."
+    message = f"{server_name} returned {error.smtp_code}: “{format_reply(error.smtp_error)}”."
     if isinstance(error, smtplib.SMTPAuthenticationError) and error.smtp_code >= 500:
-        return AccessDeniedError(f"{message} Check the user and the password; many services want a password for apps.")
+        return AccessDeniedError(f"{message} Check the username and password. Many providers require an app password.")
     return AccessDeniedError(message) if error.smtp_code >= 500 else NotSentError(message)

@@ -43,21 +43,21 @@ def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | N
     """GET an API path and return the response with its `data` member. Raises ProviderError."""
     response = API.read(access, f"/video/v1{path}", query)
     if response.status == 404:
-        raise ProviderError(f"{subject}: Mux knows none like it. {WRONG_ENVIRONMENT_HINT}")
+        raise ProviderError(f"{subject} was not found in Mux. {WRONG_ENVIRONMENT_HINT}")
     if not response.ok:
         raise API.build_read_error(access, response, subject)
     body = response.json()
     if not isinstance(body, dict) or "data" not in body:
-        raise ProviderError(f"{subject} could not be read: this is not an answer of Mux's API.")
+        raise ProviderError(f"{subject} could not be read: the response is not a valid Mux API response.")
     return response, body["data"]
 
 
-WRONG_ENVIRONMENT_HINT = "A token sees only the assets of its own environment: look whether it is of the right one."
+WRONG_ENVIRONMENT_HINT = "Check that the token belongs to the right Mux environment."
 
 
 def get_manifest_path(playback_id: Any) -> str:
     """Return the path of a stream's manifest. Raises ProviderError."""
-    return f"/{quote_path_segment(playback_id, 'a Mux playback id', 128)}.m3u8"
+    return f"/{quote_path_segment(playback_id, 'a Mux playback ID', 128)}.m3u8"
 
 
 def fetch_from_stream(access: ConnectionConfig, path: str, query: Query | None = None, base_url: str = "") -> Response:

@@ -17,9 +17,9 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 REASONS_BY_STATUS = {
-    400: "the playback id is malformed",
-    403: "a token is missing, has expired or is for something else, or a playback restriction keeps us out",
-    404: "there is no such playback id; is it an asset's id?",
+    400: "the playback ID is malformed",
+    403: "the playback token is missing, expired or invalid, or a playback restriction blocked the request",
+    404: "playback ID not found; check that it is not an asset ID",
 }
 Readings = list[tuple[str, str]]
 
@@ -31,16 +31,16 @@ def check_playback(access: ConnectionConfig, playback_id: str, signed: bool) -> 
     if response.status == 412:
         return _explain_not_playable(access, playback_id)
     if response.status == 429 or 300 <= response.status < 400:
-        raise STREAM_API.build_read_error(access, response, "Mux's stream")
+        raise STREAM_API.build_read_error(access, response, "The Mux stream")
     if not response.ok:
-        reason = REASONS_BY_STATUS.get(response.status, "the video cannot be delivered just now")
-        return _build_failure(f"Mux's stream answers {response.status}: {reason}.")
+        reason = REASONS_BY_STATUS.get(response.status, "the video is currently unavailable")
+        return _build_failure(f"The Mux stream returned {response.status}: {reason}.")
     if not response.body.startswith(PLAYLIST_SIGNATURE):
-        return _build_failure(f"Mux's stream answers {response.status}, but not with a playlist.")
-    readings: Readings = [("done", f"The manifest came in {response.seconds * 1000:.0f} ms.")]
+        return _build_failure(f"The Mux stream returned {response.status}, but the response is not a playlist.")
+    readings: Readings = [("done", f"Manifest loaded in {response.seconds * 1000:.0f} ms.")]
     if (failure := _check_first_playlist(access, response, readings)) is not None:
         return failure
-    message = "The stream can be watched."
+    message = "The stream is playable."
     return CheckResult(True, message, (*readings, ("done", message)))
 
 
@@ -49,15 +49,15 @@ def _check_first_playlist(access: ConnectionConfig, manifest: Response, readings
     lines = [line.strip() for line in manifest.body.decode("utf-8", "replace").splitlines()]
     playlist_uri = next((line for line in lines if line and not line.startswith("#")), "")
     if not playlist_uri:
-        return _build_failure("Mux's manifest names no playlist, so there is nothing to watch.")
+        return _build_failure("The Mux manifest has no playlists, so the stream cannot be played.")
     location = resolve_playlist_url(access, playlist_uri)
     if location is None:
-        readings.append(("unknown", "The manifest's playlist lies elsewhere and was not asked for."))
+        readings.append(("unknown", "The playlist is on an external host and was not checked."))
         return None
     response = fetch_from_stream(access, location[1], base_url=location[0])
     if not response.ok or not response.body.startswith(PLAYLIST_SIGNATURE):
-        return _build_failure(f"The manifest came, but its first playlist does not: it answers {response.status}.")
-    readings.append(("done", f"The first playlist came in {response.seconds * 1000:.0f} ms."))
+        return _build_failure(f"The manifest loaded, but its first playlist did not (HTTP {response.status}).")
+    readings.append(("done", f"First playlist loaded in {response.seconds * 1000:.0f} ms."))
     return None
 
 
@@ -65,17 +65,15 @@ def _explain_not_playable(access: ConnectionConfig, playback_id: str) -> CheckRe
     """Classify a 412: an idle live stream is inconclusive, whereas an asset that is not ready is a failure."""
     try:
         _, playback = get_data(
-            access, f"/playback-ids/{quote_path_segment(playback_id, 'a Mux playback id', 128)}", "The playback id"
+            access, f"/playback-ids/{quote_path_segment(playback_id, 'a Mux playback ID', 128)}", "The playback ID"
         )
     except ProviderError as error:
-        return _build_failure(f"Mux's stream answers 412: it exists, but cannot be played. {error}")
+        return _build_failure(f"The Mux stream returned 412: the stream exists but is not playable. {error}")
     object_type, object_id = dig(playback, "object", "type"), sanitise_text(dig(playback, "object", "id"))
     if object_type == "live_stream":
-        message = (
-            f"The live stream {object_id} is idle just now, which tells nothing about playback. Ask for a recording."
-        )
+        message = f"Live stream {object_id} is idle, so playback cannot be checked. Use the playback ID of a recording."
         return CheckResult(None, message, (("unknown", message),))
-    return _build_failure(f"Mux's stream answers 412: the asset {object_id} is not ready to be played.")
+    return _build_failure(f"The Mux stream returned 412: asset {object_id} is not ready for playback.")
 
 
 def _build_failure(message: str) -> CheckResult:

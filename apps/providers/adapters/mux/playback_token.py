@@ -31,5 +31,7 @@ def load_signing_key(access: ConnectionConfig) -> RSAPrivateKey:
     """Return the connection's signing key. Raises NotSentError if it is missing or invalid."""
     key = load_rsa_key(require_credential(access, "signing_key", "Mux"))
     if key is None:
-        raise NotSentError("Mux's signing key cannot be used. Nothing was sent; enter the private key as Mux gave it.")
+        raise NotSentError(
+            "Invalid Mux signing key. Nothing was sent. Enter the private key exactly as Mux provided it."
+        )
     return key

@@ -11,15 +11,15 @@ from rollback_portal.sdk.outcomes import sanitise_text
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
     try:
-        response, assets = get_data(access, "/assets", "The list of assets", {"limit": 1})
+        response, assets = get_data(access, "/assets", "The asset list", {"limit": 1})
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    findings = [Finding("ok", "Signed in; the assets can be read.", "sign-in")]
+    findings = [Finding("ok", "Authenticated. The token can read assets.", "sign-in")]
     if not assets:
-        findings.append(Finding("warning", f"There are no assets. {WRONG_ENVIRONMENT_HINT}", "environment"))
+        findings.append(Finding("warning", f"No assets found. {WRONG_ENVIRONMENT_HINT}", "environment"))
     if rate_limit := response.headers.get("x-ratelimit-limit"):
         findings.append(
-            Finding("ok", f"Mux allows this environment {sanitise_text(rate_limit)} requests at a time.", "limits")
+            Finding("ok", f"Rate limit for this environment: bursts of {sanitise_text(rate_limit)} requests.", "limits")
         )
     return [*findings, *_check_signing_key(access)]
 
@@ -29,10 +29,10 @@ def _check_signing_key(access: ConnectionConfig) -> list[Finding]:
     if not configured:
         return []
     if len(configured) == 1:
-        message = "Signed streams need both, the id of the signing key and the key. Enter the other one too."
+        message = "Signed playback requires both the signing key ID and the signing key. Enter the missing value."
         return [Finding("error", message, "signing")]
     try:
         load_signing_key(access)
     except ProviderError as error:
         return [Finding("error", str(error), "signing")]
-    return [Finding("ok", "The signing key can be used for streams that are not public.", "signing")]
+    return [Finding("ok", "The signing key is in a valid format for signed playback.", "signing")]

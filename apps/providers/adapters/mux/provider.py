@@ -12,13 +12,15 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, InlineTimesta
 
 PLAYBACK_CHECK = Check(
     "playback",
-    "A video can be watched",
+    "Video is playable",
     parameters=(
-        Parameter("playback_id", "Playback id", help="Of a recording; an idle live stream tells nothing."),
-        Parameter("signed", "Signed", kind="yes_no", required=False, help="Yes where its policy is “signed”."),
+        Parameter("playback_id", "Playback ID", help="Use a recording. An idle live stream cannot be checked."),
+        Parameter(
+            "signed", "Signed", kind="yes_no", required=False, help="Select yes if the playback policy is “signed”."
+        ),
     ),
 )
-ASSET_CHECK = Check("asset", "An asset is ready", parameters=(Parameter("asset_id", "Asset id"),))
+ASSET_CHECK = Check("asset", "Asset is ready", parameters=(Parameter("asset_id", "Asset ID"),))
 
 
 class Mux(ReadOnlyProvider):
@@ -28,10 +30,14 @@ class Mux(ReadOnlyProvider):
     name = "Mux"
     default_base_url = API.default_base_url
     credentials = (
-        Field("token_id", "Token id", help="An access token with “Mux Video: Read” of the right environment."),
+        Field(
+            "token_id",
+            "Token ID",
+            help="An access token with the “Mux Video: Read” permission in the target environment.",
+        ),
         Field("token_secret", "Token secret"),
-        Field("signing_key_id", "Signing key id", required=False, help="For streams that are not public."),
-        Field("signing_key", "Signing key", required=False, help="The private key as Mux gave it, in base64 or PEM."),
+        Field("signing_key_id", "Signing key ID", required=False, help="Only needed for signed playback."),
+        Field("signing_key", "Signing key", required=False, help="The private key from Mux, in base64 or PEM format."),
         WEBHOOK_SECRET,
     )
     hook = InlineTimestampScheme("Mux-Signature")
@@ -54,7 +60,7 @@ class Mux(ReadOnlyProvider):
 
 def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
     _, asset = get_data(
-        access, f"/assets/{quote_path_segment(asset_id, 'a Mux asset id', 128)}", f"The asset {sanitise_text(asset_id)}"
+        access, f"/assets/{quote_path_segment(asset_id, 'a Mux asset ID', 128)}", f"Asset {sanitise_text(asset_id)}"
     )
     status = dig(asset, "status")
     if status == "ready":
@@ -63,15 +69,15 @@ def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
     if status == "errored":
         reason = (
             "; ".join(sanitise_text(error_message) for error_message in dig(asset, "errors", "messages") or [])
-            or "Mux does not say why"
+            or "no reason given"
         )
-        message = f"The asset could not be made: {reason.rstrip('.')}."
+        message = f"Asset processing failed: {reason.rstrip('.')}."
     elif status == "preparing":
         percent_done = dig(asset, "progress", "progress")
         progress_text = (
-            f", {percent_done:g} % done" if isinstance(percent_done, int | float) and percent_done >= 0 else ""
+            f", {percent_done:g}% complete" if isinstance(percent_done, int | float) and percent_done >= 0 else ""
         )
-        message = f"The asset is still being made{progress_text}."
+        message = f"The asset is still processing{progress_text}."
     else:
-        return unknown_result(f"Mux tells a status of the asset that is not known: “{sanitise_text(status)}”.")
+        return unknown_result(f"Mux returned an unrecognised asset status: “{sanitise_text(status)}”.")
     return CheckResult(False, message, (("failed", message),))

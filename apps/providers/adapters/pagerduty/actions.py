@@ -7,21 +7,31 @@ from dataclasses import replace
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
 
 MAX_SUMMARY_LENGTH = 1024
-INCIDENT_PARAMETER = Parameter("incident", "Incident", help="PagerDuty's id or number of the incident.")
+INCIDENT_PARAMETER = Parameter("incident", "Incident", help="The PagerDuty incident ID or number.")
 INCIDENT_OR_KEY_PARAMETERS = (
-    Parameter("incident", "Incident", required=False, help="PagerDuty's id or number; or give the key."),
-    Parameter("key", "Key", required=False, help="The key that the incident was triggered with."),
+    Parameter(
+        "incident",
+        "Incident",
+        required=False,
+        help="The PagerDuty incident ID or number. Leave blank to use the deduplication key.",
+    ),
+    Parameter("key", "Deduplication key", required=False, help="The key used to trigger the incident."),
 )
 TRIGGER = Action(
     name="trigger",
-    title="Page the people on call",
+    title="Page on-call responders",
     parameters=(
-        Parameter("summary", "Summary", help="At most 1024 characters."),
-        Parameter("key", "Key", required=False, help="One of your own, to acknowledge or resolve it by later."),
+        Parameter("summary", "Summary", help="Up to 1024 characters."),
+        Parameter(
+            "key",
+            "Deduplication key",
+            required=False,
+            help="A custom key that later steps can use to acknowledge or resolve the incident.",
+        ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.KEYED,
-    undo="Resolve the incident in PagerDuty; people have been paged.",
+    undo="Resolve the incident in PagerDuty. Responders have already been paged.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=2,
@@ -43,7 +53,7 @@ ACKNOWLEDGE = Action(
     parameters=INCIDENT_OR_KEY_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="PagerDuty removes an acknowledgement after the service's time-out, or a person does.",
+    undo="Remove the acknowledgement in PagerDuty, or wait for the service's acknowledgement timeout.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=2,
@@ -54,18 +64,18 @@ RESOLVE = replace(
     title="Resolve an incident",
     parameters=(
         *INCIDENT_OR_KEY_PARAMETERS,
-        Parameter("resolution", "Resolution", required=False, help="What stands in its timeline."),
+        Parameter("resolution", "Resolution", required=False, help="Shown in the incident timeline."),
     ),
     risk=Risk.DISRUPTIVE,
     undo="Reopen the incident in PagerDuty, or page again.",
 )
 STATUS_UPDATE = Action(
     name="status_update",
-    title="Tell an incident's stakeholders",
+    title="Send a status update to stakeholders",
     parameters=(INCIDENT_PARAMETER, Parameter("message", "Message"), Parameter("subject", "Subject", required=False)),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="Stakeholders have been told. Tell them a correction.",
+    undo="Send a correction. Stakeholders have already been notified.",
     usual_seconds=1,
     gives_up_seconds=30,
     settle_seconds=0,
@@ -73,16 +83,18 @@ STATUS_UPDATE = Action(
 )
 REQUEST_RESPONDERS = Action(
     name="request_responders",
-    title="Ask people to join an incident",
+    title="Add responders to an incident",
     parameters=(
         INCIDENT_PARAMETER,
         Parameter("message", "Message"),
-        Parameter("users", "People", kind="list", required=False, help="PagerDuty's ids of users."),
-        Parameter("policies", "Escalation policies", kind="list", required=False, help="PagerDuty's ids."),
+        Parameter("users", "Users", kind="list", required=False, help="PagerDuty user IDs."),
+        Parameter(
+            "policies", "Escalation policies", kind="list", required=False, help="PagerDuty escalation policy IDs."
+        ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Cancel the request in PagerDuty; people have been called.",
+    undo="Cancel the request in PagerDuty. Responders have already been notified.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=2,

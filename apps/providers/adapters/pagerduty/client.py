@@ -66,10 +66,10 @@ def get_json(access: ConnectionConfig, path: str, query: Query | None = None, su
 
 def fetch_incident(access: ConnectionConfig, id_or_number: str) -> Any:
     """Return an incident by its id or number. Raises ProviderError."""
-    body = get_json(access, incident_path(id_or_number), subject=f"The incident {id_or_number}")
+    body = get_json(access, incident_path(id_or_number), subject=f"Incident {id_or_number}")
     incident = dig(body, "incident")
     if not dig(incident, "id"):
-        raise ProviderError("PagerDuty answered with something that is not an incident.")
+        raise ProviderError("PagerDuty returned an invalid incident.")
     return incident
 
 
@@ -81,7 +81,7 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
     alerts = _list_alerts(access, incident_id)
     if alerts:
         return any(_is_portal_alert(alert) for alert in alerts)
-    body = get_json(access, incident_path(incident_id), {"include[]": "body"}, f"The incident {incident_id}")
+    body = get_json(access, incident_path(incident_id), {"include[]": "body"}, f"Incident {incident_id}")
     key, details = dig(body, "incident", "incident_key"), dig(body, "incident", "body", "details")
     return str(key or "").startswith(PORTAL_KEY_PREFIX) or str(details or "").endswith(SIGNATURE)
 
@@ -93,7 +93,7 @@ def find_incident_by_key(access: ConnectionConfig, key: str) -> Any:
     `incident_key` describes.
     """
     query: Query = {"incident_key": key, "limit": 100, "date_range": "all"}
-    incidents = _require_list(get_json(access, "/incidents", query, "The list of incidents"), "incidents")
+    incidents = _require_list(get_json(access, "/incidents", query, "The incident list"), "incidents")
     matches = [incident for incident in incidents if dig(incident, "incident_key") == key]
     keyless = [incident for incident in incidents if not dig(incident, "incident_key")][-MAX_KEYLESS_INCIDENTS:]
     matches += [incident for incident in keyless if not matches and _has_alert_with_key(access, incident, key)]
@@ -105,7 +105,7 @@ def find_incident_by_key(access: ConnectionConfig, key: str) -> Any:
 
 def find_user_by_email(access: ConnectionConfig, email: str) -> Any:
     """Return the user with this email (case-insensitive), or None. Raises ProviderError."""
-    body = get_json(access, "/users", {"query": email, "limit": 100}, "The list of users")
+    body = get_json(access, "/users", {"query": email, "limit": 100}, "The user list")
     users = _require_list(body, "users")
     return next((user for user in users if str(dig(user, "email")).lower() == email.lower()), None)
 
@@ -115,7 +115,7 @@ def _has_alert_with_key(access: ConnectionConfig, incident: Any, key: str) -> bo
 
 
 def _list_alerts(access: ConnectionConfig, incident_id: str) -> list[Any]:
-    body = get_json(access, f"{incident_path(incident_id)}/alerts", {"limit": 100}, "The alerts of an incident")
+    body = get_json(access, f"{incident_path(incident_id)}/alerts", {"limit": 100}, "The incident's alerts")
     return _require_list(body, "alerts")
 
 
@@ -127,7 +127,7 @@ def _is_portal_alert(alert: Any) -> bool:
 
 def find_note_by_marker(access: ConnectionConfig, incident_id: str, marker: str) -> Any:
     """Return the incident's note that contains the marker, or None. Raises ProviderError."""
-    body = get_json(access, f"{incident_path(incident_id)}/notes", subject=f"The notes of the incident {incident_id}")
+    body = get_json(access, f"{incident_path(incident_id)}/notes", subject=f"The notes on incident {incident_id}")
     return next((note for note in _require_list(body, "notes") if marker in str(dig(note, "content"))), None)
 
 
@@ -135,5 +135,5 @@ def _require_list(body: Any, key: str) -> list[Any]:
     """Return `body[key]`. Raises ProviderError if it is not a list, so that missing never reads as empty."""
     entries = dig(body, key)
     if not isinstance(entries, list):
-        raise ProviderError(f"PagerDuty answered with something that is not a list of {key}.")
+        raise ProviderError(f"PagerDuty returned an invalid list of {key}.")
     return entries

@@ -32,22 +32,24 @@ def get_validation_error(call: ActionCall) -> str:
     """Return an error message unless the call identifies exactly one incident, otherwise ""."""
     incident_ref, key = call.parameters.get("incident"), call.parameters.get("key")
     if bool(incident_ref) is bool(key):
-        return "Name the incident either by “incident” or by “key”."
-    return f"The key is longer than {page.MAX_KEY_LENGTH} characters." if key and len(key) > page.MAX_KEY_LENGTH else ""
+        return "Specify exactly one of “incident” and “key”."
+    return (
+        f"The key must be at most {page.MAX_KEY_LENGTH} characters." if key and len(key) > page.MAX_KEY_LENGTH else ""
+    )
 
 
 def observe_status(access: ConnectionConfig, call: ActionCall) -> Observation:
     """Observe the incident's status. Raises ProviderError if it cannot be read."""
     if not has_credential(access, "api_token"):
-        summary = "Without an API token the portal cannot see the incident. Sending again is harmless: it sets a state."
+        summary = "An API token is required to read the incident. This step is safe to retry."
         return Observation(ObservedState.UNREADABLE, summary)
     incident = _fetch_incident(access, call)
     if incident is None:
-        summary = "PagerDuty shows no incident with this key."
+        summary = "No PagerDuty incident found with this key."
         return Observation(ObservedState.OTHER, summary, {"status": "absent"})
     status = dig(incident, "status")
     if not isinstance(status, str):
-        raise ProviderError("PagerDuty does not tell the status of the incident.")
+        raise ProviderError("PagerDuty did not return the incident's status.")
     readings = {"incident": dig(incident, "id"), "status": status, "title": sanitise_text(dig(incident, "title"))}
     state = ObservedState.DESIRED if status == STATUS_BY_ACTION[call.action] else ObservedState.OTHER
     return Observation(state, f"The incident is {status}.", {"status": status}, readings)
@@ -62,10 +64,10 @@ def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptConte
         _fetch_incident(access, call) if key or call.action == "acknowledge" else _fetch_incident_or_none(access, call)
     )
     if key and not incident:
-        return rejected_outcome("PagerDuty shows no incident with this key. Nothing was sent.")
+        return rejected_outcome("No PagerDuty incident found with this key. Nothing was sent.")
     if call.action == "acknowledge" and dig(incident, "status") == RESOLVED:
         return rejected_outcome(
-            "The incident is resolved already; acknowledging would open it again. Nothing was sent."
+            "The incident is already resolved, and acknowledging it would reopen it. Nothing was sent."
         )
     status = STATUS_BY_ACTION[call.action]
     incident_fields: dict[str, Any] = {"type": "incident_reference", "status": status}

@@ -24,7 +24,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 
-STATUS_UPDATES_UNREADABLE_MESSAGE = "PagerDuty shows nowhere which status updates were sent."
+STATUS_UPDATES_UNREADABLE_MESSAGE = "PagerDuty does not report which status updates have been sent."
 
 
 def append_marker(text: str, attempt: AttemptContext) -> str:
@@ -41,8 +41,8 @@ def observe_note_or_request(access: ConnectionConfig, call: ActionCall, attempt:
         else _find_responder_request(access, incident_id, attempt)
     )
     if marked_entry:
-        return Observation(ObservedState.DESIRED, f"The {noun} is on the incident.", {"sent": "yes"})
-    return Observation(ObservedState.OTHER, f"No {noun} with our marker is on the incident.", {"sent": "no"})
+        return Observation(ObservedState.DESIRED, f"The {noun} was added to the incident.", {"sent": "yes"})
+    return Observation(ObservedState.OTHER, f"No {noun} from this step was found on the incident.", {"sent": "no"})
 
 
 def add_note(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -50,7 +50,7 @@ def add_note(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
     body = {"note": {"content": append_marker(call.parameters["content"], attempt)}}
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/notes", body=body)
     return outcomes.classify_incident_write(
-        response, REST_API.extract_error_text(access, response), ("note", "id"), "added the note to", incident_id
+        response, REST_API.extract_error_text(access, response), ("note", "id"), "added a note to", incident_id
     )
 
 
@@ -59,7 +59,7 @@ def send_status_update(access: ConnectionConfig, call: ActionCall, attempt: Atte
     incident_id, subject = call.parameters["incident"], call.parameters.get("subject")
     body = {"message": call.parameters["message"], **({"subject": subject} if subject else {})}
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/status_updates", body=body)
-    success_verb = "sent the status update of"
+    success_verb = "sent a status update for"
     return outcomes.classify_incident_write(
         response, REST_API.extract_error_text(access, response), ("status_update", "id"), success_verb, incident_id
     )
@@ -75,13 +75,11 @@ def request_responders(access: ConnectionConfig, call: ActionCall, attempt: Atte
     ]
     requester_id = dig(find_user_by_email(access, email), "id")
     if not requester_id:
-        return rejected_outcome(
-            f"PagerDuty knows no user {sanitise_text(email)}, who would have to ask. Nothing was sent."
-        )
+        return rejected_outcome(f"Requester {sanitise_text(email)} is not a PagerDuty user. Nothing was sent.")
     message = append_marker(call.parameters["message"], attempt)
     body = {"requester_id": requester_id, "message": message, "responder_request_targets": targets}
     response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/responder_requests", body=body)
-    success_verb = "asked people to join"
+    success_verb = "requested responders for"
     return outcomes.classify_incident_write(
         response,
         REST_API.extract_error_text(access, response),
@@ -95,13 +93,13 @@ def get_responder_validation_error(call: ActionCall) -> str:
     """Return an error message if the responder ids are missing or invalid, otherwise ""."""
     try:
         target_ids = [
-            quote_path_segment(target_id, "a PagerDuty id")
+            quote_path_segment(target_id, "a PagerDuty ID")
             for parameter_name in ("users", "policies")
             for target_id in call.parameters.get(parameter_name) or ()
         ]
     except ProviderError as error:
         return str(error)
-    return "" if target_ids else "Name people or escalation policies to ask."
+    return "" if target_ids else "Specify at least one user or escalation policy."
 
 
 def _build_responder_target(target_id: str, reference_type: str) -> dict[str, Any]:
@@ -113,7 +111,9 @@ def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt:
     incident = fetch_incident(access, incident_id)
     request_lists = [dig(incident, field) for field in ("responder_requests", "incidents_responders")]
     if not any(isinstance(request_list, list) for request_list in request_lists):
-        raise ProviderError("PagerDuty shows no requests for responders on the incident; the plan may not have them.")
+        raise ProviderError(
+            "PagerDuty did not return responder requests for the incident. Your PagerDuty plan may not include them."
+        )
     responder_requests = [
         responder_request
         for request_list in request_lists

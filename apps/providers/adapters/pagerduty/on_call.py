@@ -14,7 +14,7 @@ from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, P
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-ON_CALL_CHECK = Check("on_call", "Somebody is on call")
+ON_CALL_CHECK = Check("on_call", "Someone is on call")
 MAX_ENTRIES = 100
 
 
@@ -22,33 +22,35 @@ def check_on_call(access: ConnectionConfig) -> CheckResult:
     """Report who is on call, limited to the connection's service if set. Raises ProviderError."""
     query: dict[str, str | int | None] = {"earliest": "true", "limit": MAX_ENTRIES}
     if service_id := access.settings.get("service_id"):
-        service_body = get_json(access, f"/services/{service_id}", subject=f"The service {sanitise_text(service_id)}")
+        service_body = get_json(access, f"/services/{service_id}", subject=f"Service {sanitise_text(service_id)}")
         query["escalation_policy_ids[]"] = str(dig(service_body, "service", "escalation_policy", "id") or "") or None
     entries = dig(_fetch_on_calls(access, query), "oncalls")
     if not isinstance(entries, list):
-        raise ProviderError("PagerDuty answered with something that is not a list of people on call.")
+        raise ProviderError("PagerDuty returned an invalid on-call list.")
     sorted_entries = sorted(entries, key=lambda entry: int(dig(entry, "escalation_level") or 0))
     lines = [
         f"{dig(entry, 'escalation_level')}. {_get_user_name(entry)}{_format_shift_end(dig(entry, 'end'))}"
         for entry in sorted_entries
     ]
     if not lines:
-        message = "PagerDuty has nobody on call."
+        message = "No one is on call in PagerDuty."
         return CheckResult(False, message, (("failed", message),))
     return CheckResult(
-        True, f"On call at PagerDuty now: {_get_user_name(sorted_entries[0])}.", tuple(("done", line) for line in lines)
+        True,
+        f"Currently on call in PagerDuty: {_get_user_name(sorted_entries[0])}.",
+        tuple(("done", line) for line in lines),
     )
 
 
 def _fetch_on_calls(access: ConnectionConfig, query: Query) -> Any:
-    return get_json(access, "/oncalls", query, "Who is on call")
+    return get_json(access, "/oncalls", query, "The on-call list")
 
 
 def _get_user_name(entry: Any) -> str:
-    return sanitise_text(dig(entry, "user", "summary") or dig(entry, "user", "id") or "somebody without a name")
+    return sanitise_text(dig(entry, "user", "summary") or dig(entry, "user", "id") or "unknown user")
 
 
 def _format_shift_end(end: Any) -> str:
     """Format the shift's end in UTC (PagerDuty uses the account's time zone). No end means always on call."""
     end_time: datetime | None = parse_timestamp(str(end)) if end else None
-    return f", until {end_time.astimezone(UTC):%-d %b, %H:%M} UTC" if end_time else ", always"
+    return f", until {end_time.astimezone(UTC):%-d %b, %H:%M} UTC" if end_time else ", always on call"

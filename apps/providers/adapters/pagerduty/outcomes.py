@@ -21,16 +21,16 @@ ALREADY_RESOLVED, ALREADY_ACKNOWLEDGED, CONCURRENT_UPDATE = 1001, 1002, 1005
 REQUESTER_UNKNOWN = 1008  # the From email is not a user
 RETRY_AFTER_UPDATE_SECONDS = 1.0
 EVENT_DESCRIPTIONS = {
-    "trigger": ("page the people on call", "page the people on call"),
+    "trigger": ("page the on-call responders", "page the on-call responders"),
     "acknowledge": ("acknowledge the incident", "acknowledge the incident with this key, if one is open"),
     "resolve": ("resolve the incident", "resolve the incident with this key, if one is open"),
 }
 WRITE_DESCRIPTIONS = {
-    "note": "add a note to the incident {}",
-    "status_update": "tell the stakeholders of the incident {}",
-    "responder_request": "ask people to join the incident {}",
+    "note": "add a note to incident {}",
+    "status_update": "send a status update for incident {}",
+    "responder_request": "request responders for incident {}",
 }
-ALREADY_EXISTS_MESSAGE = "PagerDuty already has the incident with our key."
+ALREADY_EXISTS_MESSAGE = "An incident with this key already exists in PagerDuty."
 
 
 def classify_event(response: Response, error_text: str, action: str, dedup_key: str) -> Outcome:
@@ -44,9 +44,9 @@ def classify_event(response: Response, error_text: str, action: str, dedup_key: 
     body = response.json()
     if dig(body, "status") != "success" or dig(body, "dedup_key") not in (dedup_key, None):
         return ambiguous_outcome(
-            f"PagerDuty answered {response.status}, but did not confirm the event. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"PagerDuty returned {response.status}, but did not confirm the event. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    message = f"PagerDuty took the event and will {expected_effect}."
+    message = f"PagerDuty accepted the event and will {expected_effect}."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"dedup_key": dedup_key})
 
 
@@ -55,23 +55,23 @@ def classify_status_change(response: Response, error_text: str, status: str) -> 
     code = dig(_parse_json_or_none(response), "error", "code") if not response.ok else None
     already_set_code = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}[status]
     if response.status in (400, 409) and code == already_set_code:
-        return Outcome(OutcomeKind.SUCCEEDED, f"The incident was {status} already.", status=response.status)
+        return Outcome(OutcomeKind.SUCCEEDED, f"The incident was already {status}.", status=response.status)
     if response.status in (400, 409) and code == CONCURRENT_UPDATE:
-        message = f"Somebody changed the incident at the same moment. It says: “{error_text}”. It was not {status}."
+        message = f"The incident was not {status} because it was modified concurrently. Error: “{error_text}”."
         return retry_later_outcome(message, response, RETRY_AFTER_UPDATE_SECONDS)
     if not response.ok:
-        return _classify_error(response, error_text, f"set the incident to {status}")
+        return _classify_error(response, error_text, f"mark the incident as {status}")
     body = dig(response.json(), "incident")
     if dig(body, "status") != status:
         return ambiguous_outcome(
             (
-                f"PagerDuty answered {response.status}, but does not show the incident as {status}. "
-                f"{UNKNOWN_EFFECT_MESSAGE}"
+                f"PagerDuty returned {response.status}, but the response does not show the incident as "
+                f"{status}. {UNKNOWN_EFFECT_MESSAGE}"
             ),
             response,
         )
     evidence = {"incident": dig(body, "id")}
-    message = f"PagerDuty shows the incident {sanitise_text(dig(body, 'id'))} as {status}."
+    message = f"PagerDuty incident {sanitise_text(dig(body, 'id'))} is now {status}."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence)
 
 
@@ -82,13 +82,15 @@ def classify_incident_creation(
     incident = existing_incident or (dig(response.json(), "incident") if response.ok else None)
     if response.ok and (not dig(incident, "id") or dig(incident, "incident_key") not in (incident_key, None)):
         return ambiguous_outcome(
-            f"PagerDuty answered {response.status}, but not with an incident. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"PagerDuty returned {response.status}, but the response does not include the incident. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
     if incident:
         message = (
             ALREADY_EXISTS_MESSAGE
             if existing_incident
-            else f"PagerDuty made the incident {sanitise_text(dig(incident, 'id'))}."
+            else f"Created PagerDuty incident {sanitise_text(dig(incident, 'id'))}."
         )
         return Outcome(
             OutcomeKind.SUCCEEDED,
@@ -97,7 +99,7 @@ def classify_incident_creation(
             evidence={"incident": dig(incident, "id")},
             external_url=str(dig(incident, "html_url") or ""),
         )
-    return _classify_error(response, error_text, "make an incident")
+    return _classify_error(response, error_text, "create an incident")
 
 
 def classify_incident_write(
@@ -109,9 +111,9 @@ def classify_incident_write(
     confirmation = dig(response.json(), *confirmation_path)
     if not confirmation:
         return ambiguous_outcome(
-            f"PagerDuty answered {response.status}, but not with what was written. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"PagerDuty returned {response.status}, but did not confirm the change. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    message = f"PagerDuty {success_verb} the incident {incident_id}."
+    message = f"PagerDuty {success_verb} incident {incident_id}."
     return Outcome(
         OutcomeKind.SUCCEEDED, message, status=response.status, evidence={confirmation_path[0]: confirmation}
     )
@@ -120,9 +122,8 @@ def classify_incident_write(
 def _classify_error(response: Response, error_text: str, operation: str) -> Outcome:
     if response.status == 402:
         message = (
-            f"PagerDuty refused to {operation}: the account's plan does not have this (“{error_text}”). "
-            "Nothing was changed. "
-            "Do it by hand in another way, or ask PagerDuty for the ability."
+            f"Could not {operation}: your PagerDuty plan does not include this feature (“{error_text}”). "
+            "Nothing was changed. Complete this step manually, or contact PagerDuty to enable the feature."
         )
         return rejected_outcome(message, response=response)
     if (
@@ -131,8 +132,8 @@ def _classify_error(response: Response, error_text: str, operation: str) -> Outc
         and dig(_parse_json_or_none(response), "error", "code") == REQUESTER_UNKNOWN
     ):
         message = (
-            f"PagerDuty refused to {operation}: “{error_text}”. Nothing was changed. The connection's “From” must be "
-            "the e-mail address of a PagerDuty user."
+            f"PagerDuty rejected the request to {operation}: “{error_text}”. Nothing was changed. The "
+            "connection's “From” must be the email address of a PagerDuty user."
         )
         return rejected_outcome(message, response=response)
     return classify_error_response(response, operation, error_text)

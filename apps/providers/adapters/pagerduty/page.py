@@ -39,14 +39,17 @@ def get_dedup_key(call: ActionCall, attempt: AttemptContext) -> str:
 def observe_trigger(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
     """Observe whether an incident with our key exists. Raises ProviderError if it cannot be read."""
     if not has_credential(access, "api_token"):
-        summary = "Without an API token the portal cannot see whether PagerDuty made an incident."
-        return Observation(ObservedState.UNREADABLE, f"{summary} Sending again is harmless: the key is the same.")
+        summary = "An API token is required to check whether PagerDuty created the incident."
+        return Observation(
+            ObservedState.UNREADABLE,
+            f"{summary} This step is safe to retry because it uses the same deduplication key.",
+        )
     incident = find_incident_by_key(access, get_dedup_key(call, attempt))
     # A user-supplied key may have been used before. Once that incident is resolved, the key opens a new one.
     if not incident or (call.parameters.get("key") and dig(incident, "status") == RESOLVED):
-        return Observation(ObservedState.OTHER, "PagerDuty shows no open incident with our key.", {"sent": "no"})
+        return Observation(ObservedState.OTHER, "No open PagerDuty incident found with this key.", {"sent": "no"})
     readings = {"incident": dig(incident, "id"), "status": dig(incident, "status")}
-    return Observation(ObservedState.DESIRED, "The incident is there.", {"sent": "yes"}, readings)
+    return Observation(ObservedState.DESIRED, "The incident exists in PagerDuty.", {"sent": "yes"}, readings)
 
 
 def trigger_incident(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -57,7 +60,7 @@ def trigger_incident(access: ConnectionConfig, call: ActionCall, attempt: Attemp
         event_fields = {"client": CLIENT_NAME, "payload": {**payload, "custom_details": details}}
         return send_event(access, attempt, "trigger", get_dedup_key(call, attempt), event_fields)
     if not access.settings.get("service_id"):
-        return rejected_outcome("Paging needs a routing key, or an API token and a service id. Nothing was sent.")
+        return rejected_outcome("Paging requires a routing key, or an API token and a service ID. Nothing was sent.")
     return _create_incident(access, call, attempt)
 
 
@@ -97,11 +100,10 @@ def _create_incident(access: ConnectionConfig, call: ActionCall, attempt: Attemp
         existing_incident = find_incident_by_key(access, incident_key) if response.status == 400 else None
     except ProviderError as error:
         return ambiguous_outcome(
-            f"PagerDuty answered 400, and whether our incident is there is not known: {error}", response
+            f"PagerDuty returned 400. Could not determine whether the incident already exists: {error}", response
         )
-    existing_incident = (
-        None if dig(existing_incident, "status") == RESOLVED and call.parameters.get("key") else existing_incident
-    )
+    if call.parameters.get("key") and dig(existing_incident, "status") == RESOLVED:
+        existing_incident = None  # from an earlier use of the user-supplied key
     return outcomes.classify_incident_creation(
         response, REST_API.extract_error_text(access, response), incident_key, existing_incident
     )

@@ -13,7 +13,7 @@ from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 RESPONDER_ABILITY = "coordinated_responding"
 READ_ONLY_ROLES = ("read_only_user", "read_only_limited_user")
 UNKNOWN_PERMISSIONS_MESSAGE = (
-    "PagerDuty tells only when it is used whether an API key may write: it must not be a read-only key."
+    "Write access cannot be verified until first use. Make sure that the API key is not read-only."
 )
 
 
@@ -24,15 +24,15 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         return [
             Finding(
                 "error",
-                "Enter an API token or a routing key; without one nothing can be done.",
+                "Enter an API token or a routing key.",
                 "credentials",
             )
         ]
     if not has_credential(access, "api_token"):
-        message = "Without an API token the portal can page, but add no notes and not see whether a page arrived."
+        message = "Without an API token, the portal can page responders but cannot add notes or verify pages."
         findings.append(Finding("warning", message, "api-token"))
     elif not has_credential(access, "routing_key") and not access.settings.get("service_id"):
-        message = "Paging needs a routing key or a service id; only notes work without."
+        message = "Paging requires a routing key or a service ID. Notes work without them."
         findings.append(Finding("warning", message, "service"))
     return [*findings, *check_webhook_secret(access.credentials, "PagerDuty")]
 
@@ -41,9 +41,11 @@ def _check_routing_key(access: ConnectionConfig) -> list[Finding]:
     if not has_credential(access, "routing_key"):
         return []
     if not re.fullmatch(r"[A-Za-z0-9]{32}", str(access.credentials["routing_key"])):
-        message = "The routing key does not look like one: it has 32 letters and digits."
+        message = "The routing key looks invalid: expected 32 letters and digits."
         return [Finding("warning", message, "routing-key")]
-    return [Finding("ok", "The routing key looks right; only a real page can prove it.", "routing-key")]
+    return [
+        Finding("ok", "The routing key format is valid. The key can only be verified by sending a page.", "routing-key")
+    ]
 
 
 def _check_api_access(access: ConnectionConfig) -> list[Finding]:
@@ -57,14 +59,14 @@ def _check_api_access(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_authentication(access: ConnectionConfig) -> Finding:
-    get_json(access, "/incidents", {"limit": 1}, "The list of incidents")
-    return Finding("ok", "Signed in; incidents can be read.", "api-token")
+    get_json(access, "/incidents", {"limit": 1}, "The incident list")
+    return Finding("ok", "Authenticated. The token can read incidents.", "api-token")
 
 
 def _check_token_type(access: ConnectionConfig) -> list[Finding]:
     """Warn about OAuth tokens, recognised by their prefix: they expire, unlike API keys."""
     if str(access.credentials["api_token"]).strip().startswith(OAUTH_TOKEN_PREFIXES):
-        message = "This is an OAuth token: it ends, and PagerDuty does not tell when. An API key does not end."
+        message = "This OAuth token will expire, and PagerDuty does not report when. API keys do not expire."
         return [Finding("warning", message, "expiry")]
     return [Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")]
 
@@ -72,12 +74,12 @@ def _check_token_type(access: ConnectionConfig) -> list[Finding]:
 def _check_plan_abilities(access: ConnectionConfig) -> list[Finding]:
     """Warn if the plan lacks responder requests, the only ability that an action requires."""
     try:
-        abilities = dig(get_json(access, "/abilities", subject="The list of abilities"), "abilities")
+        abilities = dig(get_json(access, "/abilities", subject="The account's abilities"), "abilities")
     except ProviderError:
         return []  # a token without this scope can still do everything else
     if not isinstance(abilities, list) or RESPONDER_ABILITY in abilities:
         return []
-    message = "The account's plan has no responder requests, so people cannot be asked to join an incident."
+    message = "Your PagerDuty plan does not include responder requests, so responders cannot be added to incidents."
     return [Finding("warning", message, "plan")]
 
 
@@ -88,11 +90,11 @@ def _check_from_user(access: ConnectionConfig) -> list[Finding]:
     except AccessDeniedError:
         return []  # a token that cannot list users can still add notes
     if user and dig(user, "role") in READ_ONLY_ROLES:
-        message = f"The PagerDuty user {sanitise_text(email)} may only read. Choose one who may change incidents."
+        message = f"PagerDuty user {sanitise_text(email)} has a read-only role. Choose a user who can update incidents."
         return [Finding("error", message, "from")]
     if user:
         return [Finding("ok", f"{sanitise_text(email)} is a PagerDuty user.", "from")]
-    message = f"PagerDuty knows no user {sanitise_text(email)}; it refuses notes from an unknown address."
+    message = f"PagerDuty user {sanitise_text(email)} not found. PagerDuty rejects notes from unknown email addresses."
     return [Finding("error", message, "from")]
 
 
@@ -101,13 +103,13 @@ def _check_service(access: ConnectionConfig) -> list[Finding]:
     if not service_id:
         return []
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", service_id):
-        return [Finding("error", f"“{sanitise_text(service_id)}” cannot be a service id.", "service")]
+        return [Finding("error", f"Invalid service ID “{sanitise_text(service_id)}”.", "service")]
     try:
-        service = dig(get_json(access, f"/services/{service_id}", subject=f"The service {service_id}"), "service")
+        service = dig(get_json(access, f"/services/{service_id}", subject=f"Service {service_id}"), "service")
     except AccessDeniedError as error:
         return [Finding("warning", str(error), "service")]
     name, status = dig(service, "name"), dig(service, "status")
     if status in ("disabled", "maintenance"):
-        message = f"The service {sanitise_text(name or service_id)} is in the state “{status}”: nobody is paged by it."
+        message = f"Service {sanitise_text(name or service_id)} has the status “{status}”, so no one will be paged."
         return [Finding("warning", message, "service")]
-    return [Finding("ok", f"The service {sanitise_text(name or service_id)} is there.", "service")]
+    return [Finding("ok", f"Found service {sanitise_text(name or service_id)}.", "service")]

@@ -45,16 +45,16 @@ class PagerDuty(Provider):
     settings = (
         Field(
             "service_id",
-            "Service id",
+            "Service ID",
             required=False,
-            help="Needed to page with an API token.",
+            help="Required to page with an API token.",
             placeholder="P…",
         ),
         Field(
             "from_email",
             "From",
             kind="email",
-            help="A PagerDuty user's e-mail address; notes carry that name.",
+            help="The email address of a PagerDuty user. Notes are attributed to this user.",
         ),
     )
     credentials = (
@@ -62,13 +62,13 @@ class PagerDuty(Provider):
             "api_token",
             "API token",
             required=False,
-            help="For all but paging by routing key, and to look whether a page arrived.",
+            help="Required for everything except paging with a routing key, including verifying pages.",
         ),
         Field(
             "routing_key",
             "Routing key",
             required=False,
-            help="Of an Events API v2 integration; enough to page.",
+            help="The key of an Events API v2 integration. Sufficient for paging.",
         ),
         WEBHOOK_SECRET,
     )
@@ -84,15 +84,16 @@ class PagerDuty(Provider):
         if errors := super().problems(call):
             return errors
         if len(call.parameters.get("summary") or "") > MAX_SUMMARY_LENGTH:
-            return (f"The summary is longer than {MAX_SUMMARY_LENGTH} characters.",)
+            return (f"The summary must be at most {MAX_SUMMARY_LENGTH} characters.",)
         if len(call.parameters.get("key") or "") > page.MAX_KEY_LENGTH:
-            return (f"The key is longer than {page.MAX_KEY_LENGTH} characters.",)
+            return (f"The key must be at most {page.MAX_KEY_LENGTH} characters.",)
         validators = {
             ACKNOWLEDGE.name: incident_state.get_validation_error,
             RESOLVE.name: incident_state.get_validation_error,
             REQUEST_RESPONDERS.name: notes.get_responder_validation_error,
         }
-        return tuple(filter(None, (validators[call.action](call),))) if call.action in validators else ()
+        error = validators[call.action](call) if call.action in validators else ""
+        return (error,) if error else ()
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
         """Check the credentials, user and service without paging anyone."""
@@ -135,10 +136,12 @@ class PagerDuty(Provider):
         if observation.seen is ObservedState.DESIRED:
             return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
         if observation.seen is ObservedState.UNREADABLE:
-            message = f"PagerDuty confirmed it. It could not be read back: {observation.summary}"
+            message = f"PagerDuty accepted the request, but the result could not be verified: {observation.summary}"
             return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
         return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
-        return ("People who were paged or told have been; notes and moves stay in the incident's timeline.",)
+        return (
+            "Pages and notifications cannot be recalled. Notes and status changes remain in the incident timeline.",
+        )

@@ -29,15 +29,14 @@ class PagerDutyHook(WebhookScheme):
 
         If the lookup fails, the incident is treated as external: a duplicate page is better than a missed one.
         """
-        event_type, incident_id = (
-            clean_text(get_at_path(payload, ("event", *path))) for path in (("event_type",), ("data", "id"))
-        )
+        event_type = clean_text(get_at_path(payload, ("event", "event_type")))
+        incident_id = clean_text(get_at_path(payload, ("event", "data", "id")))
         if not FIRING_BY_EVENT_TYPE.get(event_type) or not incident_id or _is_portal_event(payload):
             return payload
         try:
             from_portal = has_credential(config := access(), "api_token") and is_portal_incident(config, incident_id)
         except ProviderError as error:
-            logger.warning("Whether the incident %s is of our own making is not known: %s", incident_id, error)
+            logger.warning("Could not determine whether the portal triggered incident %s: %s", incident_id, error)
             return payload
         return {**payload, "event": {**payload["event"], "client": {"name": CLIENT_NAME}}} if from_portal else payload
 
@@ -61,7 +60,6 @@ class PagerDutyHook(WebhookScheme):
 
 
 def _is_portal_event(payload: Mapping[str, Any]) -> bool:
-    key, client = (
-        clean_text(get_at_path(payload, ("event", *path))) for path in (("data", "incident_key"), ("client", "name"))
-    )
+    key = clean_text(get_at_path(payload, ("event", "data", "incident_key")))
+    client = clean_text(get_at_path(payload, ("event", "client", "name")))
     return key.startswith(PORTAL_KEY_PREFIX) or client == CLIENT_NAME

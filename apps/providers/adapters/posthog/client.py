@@ -27,7 +27,7 @@ API = ApiClient(
 
 def project_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's project. Raises ProviderError."""
-    return f"/api/projects/{quote_path_segment(access.settings.get('project_id'), 'a project id')}"
+    return f"/api/projects/{quote_path_segment(access.settings.get('project_id'), 'a project ID')}"
 
 
 def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, Any]) -> list[Any]:
@@ -47,11 +47,11 @@ def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, Any]) -
     if dig(payload, "is_cached"):
         cached_at = sanitise_text(dig(payload, "last_refresh"))
         raise ProviderError(
-            f"PostHog answered from its cache of {cached_at}, though it was asked to compute. Ask again."
+            f"PostHog returned a cached result from {cached_at} instead of running the query. Try again."
         )
     first_row = dig(payload, "results", 0)
     if not isinstance(first_row, list):
-        raise ProviderError("PostHog answered with something that is not the result of a query.")
+        raise ProviderError("PostHog returned an invalid query result.")
     return first_row
 
 
@@ -67,28 +67,28 @@ def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subj
             raise API.build_read_error(access, response, subject)
         items = dig(response.json(), "results")
         if not isinstance(items, list):
-            raise ProviderError(f"{subject} could not be read: PostHog answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: expected a list in PostHog's response.")
         yield from items
         offset += len(items)
         if not items or not dig(response.json(), "next"):
             return
-    raise ProviderError(f"{subject} is longer than {MAX_PAGES} pages; the rest was not read.")
+    raise ProviderError(f"{subject} could not be read in full: the limit is {MAX_PAGES} pages.")
 
 
 def _poll_async_query(access: ConnectionConfig, path: str, status: Any) -> Any:
     """Poll an asynchronous query until it completes, and return its results."""
-    query_id = quote_path_segment(dig(status, "id"), "a query's id", 100)
+    query_id = quote_path_segment(dig(status, "id"), "a query ID", 100)
     for _ in range(MAX_POLLS):
         if dig(status, "error"):
             error_text = sanitise_text(
-                redact(str(dig(status, "error_message") or "no reason"), extract_secrets(access.credentials))
+                redact(str(dig(status, "error_message") or "no reason given"), extract_secrets(access.credentials))
             )
-            raise ProviderError(f"PostHog could not compute the query. It says: “{error_text}”.")
+            raise ProviderError(f"The PostHog query failed: “{error_text}”.")
         if dig(status, "complete"):
             return dig(status, "results")
         time.sleep(POLL_SECONDS)
         response = API.read(access, f"{path}{query_id}/")
         if not response.ok:
-            raise API.build_read_error(access, response, "The result of the query")
+            raise API.build_read_error(access, response, "The query result")
         status = dig(response.json(), "query_status")
-    raise ProviderError(f"PostHog did not compute the query within {MAX_POLLS * POLL_SECONDS:g} s.")
+    raise ProviderError(f"The PostHog query timed out after {MAX_POLLS * POLL_SECONDS:g}s.")

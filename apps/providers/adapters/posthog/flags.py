@@ -35,11 +35,11 @@ from rollback_portal.sdk.outcomes import (
 
 FLAGS_OFF = Action(
     name="flags_off",
-    title="Turn feature flags off",
-    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys; an empty list changes nothing."),),
+    title="Turn off feature flags",
+    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys. An empty list changes nothing."),),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Turn the same flags on again.",
+    undo="Turn the flags back on.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=1,
@@ -49,11 +49,11 @@ FLAGS_OFF = Action(
 )
 FLAGS_ON = Action(
     name="flags_on",
-    title="Turn feature flags on",
+    title="Turn on feature flags",
     parameters=FLAGS_OFF.parameters,
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Turn the same flags off again.",
+    undo="Turn the flags back off.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=1,
@@ -72,10 +72,10 @@ def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
         states[flag_key] = dig(_require_flag(flags_by_key, flag_key), "active")
         if not isinstance(states[flag_key], bool):
             return Observation(
-                ObservedState.UNREADABLE, f"PostHog does not tell whether {sanitise_text(flag_key)} is on."
+                ObservedState.UNREADABLE, f"PostHog did not return the state of flag {sanitise_text(flag_key)}."
             )
     if not states:
-        return Observation(ObservedState.DESIRED, "No flags are named, so there is nothing to change.")
+        return Observation(ObservedState.DESIRED, "No flags specified. Nothing to change.")
     observed_state = (
         ObservedState.DESIRED if all(state is target_state for state in states.values()) else ObservedState.OTHER
     )
@@ -87,14 +87,14 @@ def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     """Turn the call's single flag on or off. Raises ProviderError only before the write is sent."""
     flag_keys, target_state = _get_flag_keys(call), _get_target_state(call)
     if not flag_keys:
-        message = "No flags are named, so there was nothing to change and nothing was sent."
+        message = "No flags specified. Nothing was sent."
         return Outcome(OutcomeKind.SUCCEEDED, message)
     if len(flag_keys) > 1:
-        return rejected_outcome("Several flags were asked for in one request. Nothing was sent.", needs_operator=True)
+        return rejected_outcome("Only one flag can be changed per request. Nothing was sent.", needs_operator=True)
     flag_id = dig(_require_flag(_fetch_flags_by_key(access), flag_keys[0]), "id")
     if not isinstance(flag_id, int):
         return rejected_outcome(
-            f"PostHog does not tell the number of the flag {sanitise_text(flag_keys[0])}. Nothing was sent."
+            f"PostHog did not return the ID of flag {sanitise_text(flag_keys[0])}. Nothing was sent."
         )
     path = f"{project_path(access)}/feature_flags/{flag_id}/"
     response = API.mutate(access, attempt, "PATCH", path, body={"active": target_state})
@@ -120,26 +120,26 @@ def _classify_response(response: Response, error_text: str, flag_key: str, targe
     if dig(body, "key") != flag_key or dig(body, "active") is not target_state:
         return ambiguous_outcome(
             (
-                f"PostHog answered {response.status}, but does not show {sanitise_text(flag_key)} {state_label}. "
-                f"{UNKNOWN_EFFECT_MESSAGE}"
+                f"PostHog returned {response.status}, but the response does not show "
+                f"{sanitise_text(flag_key)} as {state_label}. {UNKNOWN_EFFECT_MESSAGE}"
             ),
             response,
         )
     return Outcome(
-        OutcomeKind.SUCCEEDED, f"PostHog turned {sanitise_text(flag_key)} {state_label}.", status=response.status
+        OutcomeKind.SUCCEEDED, f"Turned {state_label} {sanitise_text(flag_key)} in PostHog.", status=response.status
     )
 
 
 def _fetch_flags_by_key(access: ConnectionConfig) -> dict[str, Any]:
     """Return all flags that are not deleted, indexed by key."""
-    flags = paginate(access, f"{project_path(access)}/feature_flags/", {}, "The feature flags")
+    flags = paginate(access, f"{project_path(access)}/feature_flags/", {}, "The feature flag list")
     return {str(dig(flag_record, "key")): flag_record for flag_record in flags if not dig(flag_record, "deleted")}
 
 
 def _require_flag(flags_by_key: dict[str, Any], flag_key: str) -> Any:
     if flag_key not in flags_by_key:
         raise ProviderError(
-            f"PostHog knows no feature flag {sanitise_text(flag_key)} in this project. Correct the list of flags."
+            f"Feature flag {sanitise_text(flag_key)} not found in this PostHog project. Check the flag keys."
         )
     return flags_by_key[flag_key]
 

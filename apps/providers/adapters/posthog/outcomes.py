@@ -10,13 +10,15 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outco
 def classify_annotation(response: Response, error_text: str, content: str) -> Outcome:
     """Return the outcome of creating an annotation."""
     if not response.ok:
-        return classify_error_response(response, "write an annotation", error_text)
+        return classify_error_response(response, "create an annotation", error_text)
     annotation = response.json()
     if not dig(annotation, "id") or dig(annotation, "content") != content:
         return ambiguous_outcome(
-            f"PostHog answered {response.status}, but not with the annotation. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"PostHog returned {response.status}, but the response does not include the annotation. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
-    message = "PostHog wrote the annotation."
+    message = "Created the annotation in PostHog."
     return Outcome(
         OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"annotation": dig(annotation, "id")}
     )

@@ -9,9 +9,9 @@ from rollback_portal.sdk.outcomes import dig
 
 ANNOTATION_SCOPE, FLAG_SCOPE = "annotation:write", "feature_flag:write"
 UNKNOWN_SCOPES_MESSAGE = (
-    f"PostHog tells only when it is used whether the key may write; it needs “{ANNOTATION_SCOPE}” and “{FLAG_SCOPE}”."
+    f"Write access cannot be verified until first use. Required scopes: “{ANNOTATION_SCOPE}” and “{FLAG_SCOPE}”."
 )
-CAPABILITY_BY_SCOPE = {ANNOTATION_SCOPE: "annotate", FLAG_SCOPE: "switch feature flags"}
+CAPABILITY_BY_SCOPE = {ANNOTATION_SCOPE: "create annotations", FLAG_SCOPE: "toggle feature flags"}
 WRITE_SCOPE_BY_RESOURCE = {"annotations": ANNOTATION_SCOPE, "feature_flags": FLAG_SCOPE}
 
 
@@ -24,10 +24,10 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             access, "select count() from events where timestamp > now() - interval 3600 second", {}
         )[0]
     except ProviderError as error:
-        return [Finding("error", f"{error} Queries need the scope “query:read”.", "query:read")]
-    findings = [Finding("ok", "Signed in; the project can be queried (query:read).", "query:read")]
+        return [Finding("error", f"{error} Queries require the “query:read” scope.", "query:read")]
+    findings = [Finding("ok", "Authenticated. The key can query the project (query:read).", "query:read")]
     if not event_count:
-        message = "The project has no event of the last hour, so every figure is unknown. Is it the right one?"
+        message = "No events in the last hour, so no metrics are available. Check the project ID."
         findings.append(Finding("warning", message, "events"))
     return [*findings, *_check_write_scopes(access)]
 
@@ -35,12 +35,10 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_ingestion_key_or_host(access: ConnectionConfig) -> Finding | None:
     """Report a public project token or an ingestion host: both accept events but cannot be queried."""
     if str(access.credentials.get("api_key", "")).startswith("phc_"):
-        message = "This is the project token (phc_…), which is public and cannot read. Enter a personal key (phx_…)."
+        message = "This is a public project token (phc_…), which cannot read data. Enter a personal API key (phx_…)."
         return Finding("error", message, "api-key")
     if ".i.posthog.com" in access.base_url:
-        message = (
-            "This is the host that events are sent to. Enter the one of the pages, such as https://eu.posthog.com."
-        )
+        message = "This is PostHog's ingestion URL. Enter the app URL instead, such as https://eu.posthog.com."
         return Finding("error", message, "address")
     return None
 
@@ -51,16 +49,22 @@ def _check_write_scopes(access: ConnectionConfig) -> list[Finding]:
         try:
             next(paginate(access, f"{project_path(access)}/{resource}/", {}, f"The list of {resource}"), None)
         except AccessDeniedError as error:
-            return [Finding("warning", f"{error} To {CAPABILITY_BY_SCOPE[scope]} needs reading and “{scope}”.", scope)]
+            return [
+                Finding(
+                    "warning",
+                    f"{error} To {CAPABILITY_BY_SCOPE[scope]}, the key needs read access and “{scope}”.",
+                    scope,
+                )
+            ]
         except ProviderError as error:
             return [Finding("error", str(error), scope)]
     scopes = _fetch_key_scopes(access)
     if scopes is None:
         return [Finding("ok", UNKNOWN_SCOPES_MESSAGE, ANNOTATION_SCOPE)]
     return [
-        Finding("ok", f"The key may {capability} ({scope}).", scope)
+        Finding("ok", f"The key can {capability} ({scope}).", scope)
         if {scope, "*"} & set(scopes)
-        else Finding("warning", f"The key may not {capability}: give it the scope “{scope}”.", scope)
+        else Finding("warning", f"The key cannot {capability}. Add the “{scope}” scope.", scope)
         for scope, capability in CAPABILITY_BY_SCOPE.items()
     ]
 

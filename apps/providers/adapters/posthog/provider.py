@@ -30,10 +30,10 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 MAX_TEXT_LENGTH = 340  # older versions allow 400 characters, including our marker
 ANNOTATION = Action(
     name="annotation",
-    title="Mark a moment in the charts",
+    title="Add a chart annotation",
     parameters=(
-        Parameter("text", "Text", help=f"At most {MAX_TEXT_LENGTH} characters."),
-        Parameter("time", "Time", kind="time", required=False, help="Now when empty."),
+        Parameter("text", "Text", help=f"Up to {MAX_TEXT_LENGTH} characters."),
+        Parameter("time", "Time", kind="time", required=False, help="Defaults to the current time."),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
@@ -43,14 +43,14 @@ ANNOTATION = Action(
     settle_seconds=1,
 )
 CHECKS = {
-    Check("active_users", "Active people", (), "people", 60): measurements.measure_active_users,
+    Check("active_users", "Active users", (), "people", 60): measurements.measure_active_users,
     Check(
-        "events", "Events", (Parameter("event", "Event", help="Its name."),), "events", 60
+        "events", "Events", (Parameter("event", "Event", help="The event name."),), "events", 60
     ): measurements.measure_event_count,
-    Check("failed_sessions", "Sessions with an exception", (), "%", 60): measurements.measure_failed_sessions,
+    Check("failed_sessions", "Sessions with exceptions", (), "%", 60): measurements.measure_failed_sessions,
     Check(
         "web_vital_p95",
-        "p95 of a web vital",
+        "Web vital (p95)",
         (Parameter("vital", "Web vital", kind="choice", required=False, choices=measurements.VITAL_NAMES),),
         "ms",
         60,
@@ -65,11 +65,17 @@ class PostHog(Provider):
     name = "PostHog"
     default_base_url = API.default_base_url
     settings = (
-        Field("project_id", "Project id", help="The number in the address of the project's pages."),
-        Field("host", "Host", required=False, help="Only events of this host.", placeholder="app.example.com"),
+        Field("project_id", "Project ID", help="The number in the project's URL."),
+        Field(
+            "host", "Host", required=False, help="Only count events from this hostname.", placeholder="app.example.com"
+        ),
     )
     credentials = (
-        Field("api_key", "Personal API key", help="phx_…, with query:read; the README names the scopes of actions."),
+        Field(
+            "api_key",
+            "Personal API key",
+            help="Starts with phx_ and needs the query:read scope. See the README for the scopes that actions need.",
+        ),
     )
     actions = (ANNOTATION, flags.FLAGS_OFF, flags.FLAGS_ON)
     checks = tuple(CHECKS)
@@ -81,7 +87,7 @@ class PostHog(Provider):
         """Add the annotation length limit to the base validation."""
         errors = super().problems(call)
         if not errors and len(call.parameters.get("text", "")) > MAX_TEXT_LENGTH:
-            return (f"The text is longer than {MAX_TEXT_LENGTH} characters.",)
+            return (f"The text must be at most {MAX_TEXT_LENGTH} characters.",)
         return errors
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
@@ -102,10 +108,10 @@ class PostHog(Provider):
         if not attempt:
             return Observation(ObservedState.OTHER, "Nothing has been sent to PostHog yet.", {"sent": "no"})
         query = {"search": attempt.marker}
-        for annotation in paginate(access, f"{project_path(access)}/annotations/", query, "The annotations"):
+        for annotation in paginate(access, f"{project_path(access)}/annotations/", query, "The annotation list"):
             if attempt.marker in str(dig(annotation, "content")) and not dig(annotation, "deleted"):
-                return Observation(ObservedState.DESIRED, "The annotation is in PostHog.", {"sent": "yes"})
-        return Observation(ObservedState.OTHER, "No annotation carries our marker.", {"sent": "no"})
+                return Observation(ObservedState.DESIRED, "The annotation was found in PostHog.", {"sent": "yes"})
+        return Observation(ObservedState.OTHER, "No annotation from this step was found in PostHog.", {"sent": "no"})
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -128,8 +134,8 @@ class PostHog(Provider):
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List what an undo does not revert: annotations, and flag values cached by applications."""
         if call.action in flags.TOGGLE_ACTIONS:
-            return ("Applications keep a flag's last value until they ask PostHog again.",)
-        return ("Annotations stay in PostHog until somebody deletes them.",)
+            return ("Applications use a flag's cached value until they next refresh it from PostHog.",)
+        return ("Annotations remain in PostHog until they are deleted.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the annotations or feature flags page."""

@@ -57,8 +57,8 @@ def query_value(
         raise API.build_read_error(access, response, subject)
     body = response.json()
     if dig(body, "status") != "success":
-        error_text = API.extract_error_text(access, response) or "something that is not a result"
-        raise ProviderError(f"{subject} could not be read: Prometheus answered “{error_text}”.")
+        error_text = API.extract_error_text(access, response) or "invalid response"
+        raise ProviderError(f"{subject} could not be read. Prometheus error: “{error_text}”.")
     secrets = extract_secrets(access.credentials)
     warnings = [
         sanitise_text(redact(str(warning), secrets))
@@ -71,22 +71,24 @@ def query_value(
 def _parse_reading(result_type: Any, result: Any, subject: str, warnings: Sequence[str]) -> Reading:
     if result_type not in ("vector", "scalar") or not isinstance(result, list):
         message = (
-            f"{subject} is a {sanitise_text(result_type or 'nothing')} and no single number. "
-            "Write an expression with one number."
+            f"{subject} returned result type “{sanitise_text(result_type or 'none')}”. Use an expression that "
+            "returns a single number."
         )
         raise ProviderError(message)
     if result_type == "vector" and len(result) > 1:
-        message = f"{subject} has {len(result)} series. Bring them together, with sum(…) or max(…) for instance."
+        message = (
+            f"{subject} returned {len(result)} series. Aggregate them into one, for example with sum(…) or max(…)."
+        )
         raise ProviderError(message)
     if not result:
-        return Reading(None, "there is no series that fits", warnings=warnings)
+        return Reading(None, "no matching series", warnings=warnings)
     sample = result if result_type == "scalar" else dig(result, 0, "value")
     timestamp, value = parse_finite(dig(sample, 0)), parse_finite(dig(sample, 1))
     if timestamp is None or not isinstance(sample, list):
-        raise ProviderError(f"{subject} could not be read: Prometheus answered with something that is not a number.")
+        raise ProviderError(f"{subject} could not be read: Prometheus returned an invalid sample.")
     reason = "" if value is not None else f"the result is {_describe_non_finite(dig(sample, 1))}"
     return Reading(value, reason, datetime.fromtimestamp(timestamp, UTC), warnings)
 
 
 def _describe_non_finite(value: Any) -> str:
-    return str(value) if value in ("NaN", "+Inf", "-Inf") else "no number"
+    return str(value) if value in ("NaN", "+Inf", "-Inf") else "not a number"

@@ -31,10 +31,8 @@ def format_window(parameters: Mapping[str, Any]) -> str:
 
 def build_request_count(access: ConnectionConfig, parameters: Mapping[str, Any], status_pattern: str) -> str:
     """Build a query counting requests whose status label matches the quoted regex `status_pattern`."""
-    label, metric = (
-        _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL),
-        _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC),
-    )
+    label = _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL)
+    metric = _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC)
     label_name = label if UNQUOTED_NAME_RE.fullmatch(label) else _quote_name(label)
     matchers = f"{_get_label_matchers(access, parameters)}{label_name}=~{status_pattern}"
     return f"sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}]))"
@@ -54,10 +52,8 @@ def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, A
 
 def build_observation_count(access: ConnectionConfig, parameters: Mapping[str, Any]) -> str:
     """Build a query counting duration observations. Native histograms have no `_count` series."""
-    metric, matchers = (
-        _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC),
-        _get_label_matchers(access, parameters),
-    )
+    metric = _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC)
+    matchers = _get_label_matchers(access, parameters)
     if metric.endswith("_bucket"):
         count_metric = f"{metric.removesuffix('_bucket')}_count"
         return f"sum(increase({_build_selector(count_metric, matchers)}[{format_window(parameters)}]))"
@@ -74,7 +70,7 @@ def _get_label_matchers(access: ConnectionConfig, parameters: Mapping[str, Any])
     """Return the check's or the connection's label matchers with a trailing comma, or ""."""
     matchers = (parameters.get("selector") or access.settings.get("selector") or "").strip().rstrip(",")
     if not MATCHERS_RE.fullmatch(matchers):
-        message = f"“{sanitise_text(matchers)}” cannot select series. Write labels with their values"
+        message = f"Invalid selector “{sanitise_text(matchers)}”: expected label matchers"
         raise ProviderError(f'{message}, such as service="shop",env="production".')
     return f"{matchers}," if matchers else ""
 
@@ -93,7 +89,5 @@ def _quote_name(name: str) -> str:
 def _get_configured_name(access: ConnectionConfig, setting: str, default: str) -> str:
     name = access.settings.get(setting) or default
     if not NAME_RE.fullmatch(name):
-        raise ProviderError(
-            f"“{sanitise_text(name)}” cannot be a name in Prometheus: use letters, digits, “_” and “.”."
-        )
+        raise ProviderError(f"Invalid Prometheus name “{sanitise_text(name)}”: use only letters, digits, “_” and “.”.")
     return name

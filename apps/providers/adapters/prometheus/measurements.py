@@ -21,14 +21,14 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
     rather than missing data, provided that there are requests with the status label.
     """
     total = query_value(
-        access, expressions.build_request_count(access, parameters, ANY_STATUS_PATTERN), "The number of requests"
+        access, expressions.build_request_count(access, parameters, ANY_STATUS_PATTERN), "The request count"
     )
     if not total.value:
-        return _no_data_result(check, parameters, total, "no requests were counted")
+        return _no_data_result(check, parameters, total, "no requests recorded")
     failures = query_value(
         access,
         expressions.build_request_count(access, parameters, SERVER_ERROR_PATTERN),
-        "The number of failed requests",
+        "The error count",
         same_time_as=total,
     )
     if failures.value is None and failures.as_of is not None:  # the series exists, but its value is NaN or infinite
@@ -40,14 +40,14 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
 def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
     """Measure the p95 request latency in milliseconds. Raises ProviderError."""
     observations = query_value(
-        access, expressions.build_observation_count(access, parameters), "The number of durations"
+        access, expressions.build_observation_count(access, parameters), "The latency sample count"
     )
     if not observations.value:
-        return _no_data_result(check, parameters, observations, "no durations were observed")
+        return _no_data_result(check, parameters, observations, "no latency samples recorded")
     p95 = query_value(
         access,
         expressions.build_duration_quantile(access, parameters, 0.95),
-        "The p95 of durations",
+        "The p95 latency",
         same_time_as=observations,
     )
     if p95.value is None:
@@ -70,7 +70,7 @@ def _build_result(
     check: Check, parameters: Mapping[str, Any], measured_value: float, reading: Reading, samples: int | None
 ) -> CheckResult:
     result = evaluate_measurement(check, parameters, measured_value, samples=samples, as_of=reading.as_of)
-    warnings = tuple(("unknown", f"Prometheus warns: {warning}") for warning in reading.warnings)
+    warnings = tuple(("unknown", f"Prometheus warning: {warning}") for warning in reading.warnings)
     return replace(result, readings=(*result.readings, *warnings))
 
 
@@ -78,5 +78,5 @@ def _no_data_result(check: Check, parameters: Mapping[str, Any], reading: Readin
     """Return an unknown result with its reason. Missing data and NaN never count as healthy."""
     reason = reading.no_value_reason or default_reason
     return unknown_result(
-        f"{check.title}: Prometheus has no data over {float(parameters['window_minutes']):g} min; {reason}."
+        f"{check.title}: no data in Prometheus for the last {float(parameters['window_minutes']):g} min ({reason})."
     )
