@@ -65,7 +65,7 @@ class StrictParser(Parser):
     def parse_body(self, request: HttpRequest) -> Any:
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise rest_api.UnsupportedEncodingError(
-                "Send the body as it is, without Content-Encoding. Nothing was changed."
+                "Content-Encoding is not supported. Send the request body uncompressed. Nothing was changed."
             )
         return rest_api.parse_json(request.body)
 
@@ -98,6 +98,7 @@ api = PortalAPI(
 
 def declare_query_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
     """Attach the operation's declared query parameters to the request; authentication rejects any others."""
+    # django-ninja passes the bound method `Operation.run` to decorators in "view" mode.
     operation: Any = run.__self__  # type: ignore[attr-defined]
     query_models = [model for model in operation.models if model.__ninja_param_source__ == "query"]
     declared = frozenset(name for model in query_models for name in getattr(model, "__ninja_flatten_map__", {}))
@@ -164,7 +165,7 @@ def handle_application_error(request: HttpRequest, error: ApplicationError) -> H
 def handle_validation_error(request: HttpRequest, exc: ValidationError) -> HttpResponse:
     """Return 422 with the invalid fields. A malformed id in the path is a 404."""
     if any(error["loc"][0] == "path" for error in exc.errors):
-        return rest_api.error_to_problem(NotFoundError("There is no such thing here."))
+        return rest_api.error_to_problem(NotFoundError("Resource not found."))
     field_errors = [{"field": _format_field_path(error["loc"]), "message": error["msg"]} for error in exc.errors]
     first_error = field_errors[0]
     detail = (
@@ -190,7 +191,7 @@ def handle_http_error(request: HttpRequest, error: HttpError) -> HttpResponse:
 @api.exception_handler(RequestDataTooBig)
 def handle_body_too_large(request: HttpRequest, error: Exception) -> HttpResponse:
     """Reject a body above DATA_UPLOAD_MAX_MEMORY_SIZE or files above the upload limit."""
-    message = f"The body is larger than {get_limit_megabytes(error)} MB. Nothing was changed."
+    message = f"The request body exceeds the {get_limit_megabytes(error)} MB limit. Nothing was changed."
     return rest_api.error_to_problem(rest_api.BodyTooLargeError(message))
 
 
@@ -213,7 +214,7 @@ def handle_data_error(request: HttpRequest, error: Exception) -> HttpResponse:
 @api.exception_handler(Http404)
 def handle_not_found(request: HttpRequest, error: Exception) -> HttpResponse:
     """Return Django's Http404 as a problem response."""
-    return rest_api.error_to_problem(NotFoundError("There is no such thing here."))
+    return rest_api.error_to_problem(NotFoundError("Resource not found."))
 
 
 def get_api_urls() -> tuple[Any, str, str]:

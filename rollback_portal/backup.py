@@ -58,7 +58,7 @@ class Manifest:
 def create(path: Path) -> Manifest:
     """Write a backup with mode 0600. The installation may be running. Raises CommandError."""
     if path.exists():
-        raise CommandError(f"{path} is there already. Nothing was written. Choose another name.")
+        raise CommandError(f"{path} already exists. No backup was written. Choose a different file name.")
     manifest = Manifest(str(format_timestamp(database_now())), VERSION, settings.MODE)
     secrets = f"SECRET_KEY={settings.SECRET_KEY}\nENCRYPTION_KEYS={','.join(settings.ENCRYPTION_KEYS)}\n"
     with _open_atomic_write(path) as output, tempfile.TemporaryDirectory(dir=path.parent) as temp_dir:
@@ -105,14 +105,15 @@ def _disable_transaction_timeout(script: Path) -> None:
 
     Only the header is edited, in place: the rest of the script is large and contains user data.
     """
-    with script.open("r+b") as archive:
-        offset = archive.read(SCRIPT_HEADER_BYTES).find(b"\nSET transaction_timeout = 0;\n")
+    with script.open("r+b") as script_file:
+        offset = script_file.read(SCRIPT_HEADER_BYTES).find(b"\nSET transaction_timeout = 0;\n")
         if offset >= 0:
-            archive.seek(offset)
-            archive.write(b"\n-- ")
+            script_file.seek(offset)
+            script_file.write(b"\n-- ")
 
 
 def _replace_database(script: Path) -> None:
+    """Drop the schema and run the SQL script in one transaction, retrying on deadlock."""
     command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
     for attempts_left in reversed(range(MAX_RESTORE_ATTEMPTS)):
         try:
@@ -126,16 +127,19 @@ def _replace_database(script: Path) -> None:
 
 
 def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
+    """Return the backup's manifest. Raises CommandError if its version or mode is incompatible."""
     manifest = Manifest(**json.loads(_read_member(archive, MANIFEST_MEMBER, path)))
     if manifest.format > FORMAT_VERSION or _parse_version(manifest.version) > _parse_version(VERSION):
         raise CommandError(
-            f"{path} was made by version {manifest.version}, and this is {VERSION}. Nothing was changed. "
-            "Restore it with "
-            "that version or a newer one."
+            f"{path} was created by version {manifest.version}, but this is version {VERSION}. Nothing was "
+            f"changed. Restore the backup with version {manifest.version} or newer."
         )
     if (manifest.mode == "demo") != (settings.MODE == "demo"):
-        kind = "a demonstration" if manifest.mode == "demo" else "an installation"
-        raise CommandError(f"{path} holds {kind}, and this is none. Nothing was changed. Restore it into a new folder.")
+        source, target = ("demo", "regular") if manifest.mode == "demo" else ("regular", "demo")
+        raise CommandError(
+            f"Cannot restore {path}: it is a backup of a {source} installation, but this is a {target} installation. "
+            "Nothing was changed. Restore it into a new data directory."
+        )
     return manifest
 
 
@@ -145,10 +149,10 @@ def _require_encryption_keys(archive: tarfile.TarFile, path: Path) -> None:
     if set(secrets["ENCRYPTION_KEYS"].split(",")) <= set(settings.ENCRYPTION_KEYS):
         return
     raise CommandError(
-        f"{path} is of an installation with other ENCRYPTION_KEYS: its credentials could not be opened here. Nothing "
-        f"was changed. Restore it into a new folder, `{format_command('portal')} --data-dir NEW restore FILE`, "
-        "or add its keys "
-        f"behind yours: `tar -xOf FILE {SECRETS_MEMBER}` prints them."
+        f"{path} was created with different ENCRYPTION_KEYS, so its credentials cannot be decrypted here. "
+        f"Nothing was changed. Restore it into a new data directory (`{format_command('portal')} --data-dir "
+        "NEW restore FILE`), or append its keys to ENCRYPTION_KEYS (print them with `tar -xOf FILE "
+        f"{SECRETS_MEMBER}`)."
     )
 
 
@@ -163,14 +167,16 @@ def _run_postgres_tool(command: Sequence[str], *, connect: bool = True) -> None:
     try:
         process = subprocess.run([program, *options], env={**os.environ, **env}, capture_output=True, text=True)
     except FileNotFoundError:
-        raise CommandError(f"{program} is not here. Nothing was changed. Install the client of Postgres 18.") from None
+        raise CommandError(
+            f"{program} not found. Nothing was changed. Install the PostgreSQL 18 client tools."
+        ) from None
     if "row-level security" in process.stderr:
         raise CommandError(
-            "The application's role may not read everything at once. Nothing was changed. Give DATABASE_OWNER_URL, the "
-            "role that owns the tables."
+            "Row-level security prevents the application's database role from reading all rows. Nothing was "
+            "changed. Set DATABASE_OWNER_URL to connect as the table owner."
         )
     if process.returncode:
-        raise CommandError(f"{program} gave up, and nothing was changed. It says: {process.stderr.strip()[-600:]}")
+        raise CommandError(f"{program} failed. Nothing was changed. Error output: {process.stderr.strip()[-600:]}")
 
 
 @contextmanager
@@ -184,7 +190,7 @@ def _open_atomic_write(path: Path) -> Iterator[IO[bytes]]:
             os.fsync(output.fileno())
         temp_path.replace(path)
     except OSError as error:
-        raise CommandError(f"{path} cannot be written: {error.strerror}. There is no backup.") from None
+        raise CommandError(f"Could not write {path}: {error.strerror}. No backup was created.") from None
     finally:
         temp_path.unlink(missing_ok=True)
 
@@ -197,16 +203,16 @@ def _open_archive(path: Path) -> Iterator[tarfile.TarFile]:
     except (OSError, tarfile.TarError, KeyError, ValueError) as error:
         if getattr(error, "errno", 0) in RESOURCE_ERRNOS:
             raise CommandError(
-                f"{tempfile.gettempdir()} has no room to unpack {path} ({error}). Nothing was changed. Make room, or "
-                "name another folder in TMPDIR."
+                f"Not enough space in {tempfile.gettempdir()} to extract {path} ({error}). Nothing was "
+                "changed. Free up space or set TMPDIR to another directory."
             ) from None
-        raise CommandError(f"{path} is no whole backup ({error}). Nothing was changed.") from None
+        raise CommandError(f"{path} is not a complete backup ({error}). Nothing was changed.") from None
 
 
 def _open_member(archive: tarfile.TarFile, name: str, path: Path) -> IO[bytes]:
     member = archive.extractfile(name)
     if member is None:
-        raise CommandError(f"{path} is no backup. Nothing was changed.")
+        raise CommandError(f"{path} is not a valid backup. Nothing was changed.")
     return member
 
 

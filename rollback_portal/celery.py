@@ -35,7 +35,7 @@ def route_output_to_log(instance: Any, **_: Any) -> None:
 @signals.beat_init.connect
 def warn_beat_is_unused(**_: Any) -> None:
     """Warn that Celery beat, which older Compose files started, no longer schedules anything."""
-    logger.warning("Beat has nothing to do: the workers keep the time themselves. Take this process away.")
+    logger.warning("Celery beat is no longer needed: workers schedule periodic tasks. Remove this process.")
 
 
 @signals.worker_init.connect

@@ -36,8 +36,9 @@ class ClockMonitor:
         if latest - now > JUMP_THRESHOLD:
             reschedule_after_jump(now)
             logger.warning(
-                "The clock of Postgres was set back by %s. Rollbacks, probes and messages go on now. What was recorded "
-                "meanwhile keeps its wrong time, and its order. Let NTP keep the clock.",
+                "The PostgreSQL clock jumped backwards by %s. Rollbacks, probes and notifications were "
+                "rescheduled. Earlier events keep their order but have incorrect timestamps. Synchronise the "
+                "clock with NTP.",
                 timedelta(seconds=round((latest - now).total_seconds())),
             )
         self.last_seen_at = now

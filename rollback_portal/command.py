@@ -8,15 +8,15 @@ from rollback_portal.distribution import VERSION
 
 USAGE = """Rollback Portal {version}
 
-Run it here:
-  demo        Try it: four organisations, simulated providers, a bad release to roll back.
-  up          Start it for your team. The first start prints a set-up link.
-  doctor      Look whether it is sound. `rollback-portal help` lists every command of this kind.
+Local commands:
+  demo        Start a demo with four organisations, simulated providers and a bad release to roll back.
+  up          Start the portal. Prints a setup link on first run.
+  doctor      Run health checks. See `rollback-portal help` for all local commands.
 
-Act on a portal elsewhere, with its address in PORTAL_URL and your token in PORTAL_TOKEN:
-{elsewhere}
+Remote commands (require PORTAL_URL and PORTAL_TOKEN):
+{remote_commands}
 
-`rollback-portal COMMAND --help` explains a command.
+Run `rollback-portal COMMAND --help` for details on a command.
 """
 
 
@@ -30,7 +30,7 @@ def main() -> None:
         from rollback_portal.client.command_line import COMMANDS
 
         remote_commands = "\n".join(f"  {name:<11} {command.description}" for name, command in COMMANDS.items())
-        print(USAGE.format(version=VERSION, elsewhere=remote_commands))
+        print(USAGE.format(version=VERSION, remote_commands=remote_commands))
     elif subcommand in {"demo", "up"}:
         from rollback_portal.instance.commands import launch, options
 

@@ -70,7 +70,11 @@ def _serialize_acknowledgement(acknowledgement: Any) -> dict[str, Any]:
 
 
 def _serialize_invitation(invitee: Person) -> dict[str, Any]:
-    return {"title": f"{invitee.organisation.name} invites you", "url": reverse("accounts:invitations"), "due_at": None}
+    return {
+        "title": f"Invitation to join {invitee.organisation.name}",
+        "url": reverse("accounts:invitations"),
+        "due_at": None,
+    }
 
 
 def _get_shell_urls() -> dict[str, str]:

@@ -56,16 +56,17 @@ def audit_packages(packages: Sequence[Package] | None = None) -> AuditReport:
         findings += _audit_batch(auditable[start : start + BATCH_SIZE])
     levels = {finding.level for finding in findings}
     if not levels and auditable:
-        findings.append(Finding(OK, f"{len(auditable)} packages audited at {_get_advisory_host()}: no known flaw."))
+        findings.append(
+            Finding(OK, f"Audited {len(auditable)} packages against {_get_advisory_host()}: no known vulnerabilities.")
+        )
     elif not levels:
-        findings.append(Finding(NOT_AUDITED, "Nothing is installed that could be audited."))
-    exit_code = (
-        EXIT_VULNERABLE
-        if ERROR in levels
-        else EXIT_INCOMPLETE
-        if NOT_AUDITED in levels or not auditable
-        else EXIT_CLEAN
-    )
+        findings.append(Finding(NOT_AUDITED, "No packages to audit."))
+    if ERROR in levels:
+        exit_code = EXIT_VULNERABLE
+    elif NOT_AUDITED in levels or not auditable:
+        exit_code = EXIT_INCOMPLETE
+    else:
+        exit_code = EXIT_CLEAN
     return AuditReport(tuple(findings), exit_code)
 
 
@@ -84,9 +85,9 @@ def _build_package(distribution: Distribution) -> Package | None:
     if name == "rollback-portal":
         return None  # our own package
     if not version:
-        return Package(name, "?", "it does not say its version.")
+        return Package(name, "?", skip_reason="the package metadata has no version.")
     if distribution.read_text("direct_url.json"):
-        return Package(name, version, "it was not installed from the public index, so no advisory speaks of it.")
+        return Package(name, version, skip_reason="advisories only cover packages installed from PyPI.")
     return Package(name, version)
 
 
@@ -96,9 +97,7 @@ def _audit_batch(packages: Sequence[Package]) -> Iterator[Finding]:
         ids_per_package = _query_advisory_ids(packages)
     except ProviderError as error:
         names = ", ".join(package.name for package in packages)
-        yield Finding(
-            NOT_AUDITED, f"{len(packages)} packages were not audited: {error} Nothing is known about {names}."
-        )
+        yield Finding(NOT_AUDITED, f"{len(packages)} packages were not audited: {error} Skipped packages: {names}.")
         return
     for package, advisory_ids in zip(packages, ids_per_package, strict=True):
         for advisory_id in advisory_ids:
@@ -117,17 +116,17 @@ def _query_advisory_ids(packages: Sequence[Package]) -> list[list[str]]:
     response_body = _request_json("POST", "/v1/querybatch", body)
     results = response_body.get("results") if isinstance(response_body, dict) else None
     if not isinstance(results, list) or len(results) != len(packages):
-        raise http_client.InvalidResponseError(f"{_get_advisory_host()} did not answer for every package.")
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} did not return a result for every package.")
     return [_parse_advisory_ids(result) for result in results]
 
 
 def _parse_advisory_ids(result: Any) -> list[str]:
     if not isinstance(result, dict) or result.get("next_page_token"):
-        raise http_client.InvalidResponseError(f"{_get_advisory_host()} did not say everything it knows.")
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} returned incomplete results.")
     try:
         return [str(advisory["id"]) for advisory in result.get("vulns") or []]
     except (TypeError, KeyError):
-        raise http_client.InvalidResponseError(f"{_get_advisory_host()} named an advisory without a number.") from None
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} returned an advisory without an ID.") from None
 
 
 def _describe_advisory(package: Package, advisory_id: str) -> str:
@@ -139,10 +138,10 @@ def _describe_advisory(package: Package, advisory_id: str) -> str:
     advisory = advisory if isinstance(advisory, dict) else {}
     if advisory.get("withdrawn"):
         return ""
-    summary = str(advisory.get("summary") or "its words could not be read").splitlines()[0][:200]
+    summary = str(advisory.get("summary") or "details unavailable").splitlines()[0][:200]
     fixed_versions = sorted(set(_iter_fixed_versions(advisory, package.name)))
     advice = f" Fixed in {', '.join(fixed_versions)}." if fixed_versions else ""
-    return f"{package.name} {package.version} has a known flaw, {advisory_id}: {summary}.{advice}"
+    return f"{package.name} {package.version} has a known vulnerability ({advisory_id}): {summary}.{advice}"
 
 
 def _iter_fixed_versions(advisory: dict[str, Any], package_name: str) -> Iterator[str]:
@@ -157,7 +156,7 @@ def _request_json(method: str, path: str, body: bytes = b"") -> Any:
     request = http_client.Request(_get_advisory_host(), method, f"{settings.ADVISORIES_URL}{path}", headers, body)
     response = http_client.send(request, LIMITS)
     if not response.ok:
-        raise http_client.InvalidResponseError(f"{_get_advisory_host()} answered {response.status}.")
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} returned {response.status}.")
     return response.json()
 
 

@@ -13,9 +13,11 @@ ROOT = BUNDLED_ROOT if INSTALLED else PACKAGE.parent
 
 def format_command(command: str) -> str:
     """Return the command line that a user types for `demo`, `up` or `portal` with its arguments."""
-    if (ROOT / "bin" / command.split()[0]).exists():
+    words = command.split()
+    if (ROOT / "bin" / words[0]).exists():
         return f"bin/{command}"
-    return " ".join(["rollback-portal", *command.split()[command.startswith("portal") :]])
+    arguments = words[1:] if command.startswith("portal") else words
+    return " ".join(["rollback-portal", *arguments])
 
 
 def get_default_data_dirs() -> tuple[Path, Path]:

@@ -55,7 +55,9 @@ def run_checks() -> Iterator[Finding]:
         yield from _database_checks()
     except DatabaseError as error:
         if is_connection_error(error):
-            yield Finding(ERROR, f"Postgres cannot be asked: {error}. Nothing can run until it answers.")
+            yield Finding(
+                ERROR, f"Cannot connect to PostgreSQL: {error}. Nothing can run until the database is reachable."
+            )
         else:
             log_database_error(logger, error, "Checking the database")
             yield Finding(ERROR, f"A query failed, so the remaining database checks were skipped: {error}")
@@ -84,8 +86,10 @@ def _database_checks() -> Iterator[Finding]:
 def check_workers() -> Finding:
     """Report whether any worker is alive."""
     if worker_count := count_live_workers():
-        return Finding(OK, f"{worker_count} worker{'s' if worker_count > 1 else ''} alive.")
-    return Finding(ERROR, "No worker has beaten for 15 seconds: approved rollbacks wait. Start a worker.")
+        return Finding(OK, f"{worker_count} worker{'s' if worker_count > 1 else ''} running.")
+    return Finding(
+        ERROR, "No worker heartbeat in the last 15 seconds. Approved rollbacks will not run until you start a worker."
+    )
 
 
 def _check_probe_rate() -> Iterator[Finding]:
@@ -96,30 +100,29 @@ def _check_probe_rate() -> Iterator[Finding]:
         worst = max(slow_rates, key=lambda rate: rate.actual_seconds / rate.configured_seconds)
         yield Finding(
             WARNING,
-            f"The outside probe asks {len(slow_rates)} of {len(rates)} environments too seldom: one every "
-            f"{worst.actual_seconds:.0f} s instead of every {worst.configured_seconds:.0f} s. "
-            "Start another worker, or probe less often.",
+            f"Synthetic checks are behind schedule in {len(slow_rates)} of {len(rates)} environments (worst: "
+            f"every {worst.actual_seconds:.0f}s instead of every {worst.configured_seconds:.0f}s). Start "
+            "another worker or increase the check interval.",
         )
     elif rates:
-        yield Finding(OK, "The outside probe keeps its pace.")
+        yield Finding(OK, "Synthetic checks are on schedule.")
 
 
 def _check_database() -> Iterator[Finding]:
     with connection.cursor() as cursor:
         cursor.execute("SHOW server_version")
-        yield Finding(OK, f"Postgres {cursor.fetchone()[0]}.")
+        yield Finding(OK, f"PostgreSQL {cursor.fetchone()[0]}.")
         skew_seconds = abs((timezone.now() - database_now()).total_seconds())
         if skew_seconds > MAX_CLOCK_SKEW_SECONDS:
             yield Finding(
                 WARNING,
-                f"The clock of this machine and that of Postgres are {skew_seconds:.0f} seconds apart: "
-                "codes of authenticator "
-                "apps may be refused, and times look wrong. Let NTP set both.",
+                f"Clock skew between this machine and PostgreSQL is {skew_seconds:.0f} seconds. Authenticator "
+                "codes may be rejected and timestamps may be wrong. Synchronise both clocks with NTP.",
             )
         for name in DURABILITY_SETTINGS:
             cursor.execute("SELECT current_setting(%s)", [name])
             if cursor.fetchone()[0] == "off":
-                yield Finding(ERROR, f"{name} is off: a crash of Postgres can lose what was acknowledged. Turn it on.")
+                yield Finding(ERROR, f"{name} is off, so a PostgreSQL crash can lose committed data. Turn it on.")
 
 
 def _check_database_role() -> Iterator[Finding]:
@@ -132,27 +135,29 @@ def _check_database_role() -> Iterator[Finding]:
     if is_owner or is_superuser:
         yield Finding(
             WARNING,
-            "The application signs in to Postgres as the owner of its tables, so the record is append-only by custom "
-            "alone. Give DATABASE_OWNER_URL for migrations and another role in DATABASE_URL.",
+            "The application connects to PostgreSQL as the table owner or a superuser, so the database "
+            "cannot enforce an append-only audit log. Set DATABASE_OWNER_URL for migrations and use a "
+            "separate role in DATABASE_URL.",
         )
     else:
-        yield Finding(OK, "The application's role owns nothing and cannot change the record.")
+        yield Finding(OK, "The application's database role owns no tables and cannot modify the audit log.")
 
 
 def _check_migrations() -> Iterator[Finding]:
     executor = MigrationExecutor(connection)
     unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
     if unapplied:
-        yield Finding(ERROR, f"{len(unapplied)} migrations have not run. Run `{format_command('portal prepare')}`.")
+        yield Finding(ERROR, f"Unapplied migrations: {len(unapplied)}. Run `{format_command('portal prepare')}`.")
     else:
-        yield Finding(OK, "Every migration has run.")
+        yield Finding(OK, "All migrations are applied.")
 
 
 def _check_worker_settings() -> Iterator[Finding]:
     for machine, names in shared_settings.find_mismatches(list(get_live_workers())).items():
         yield Finding(
             WARNING,
-            f"The worker on {machine} has another {', '.join(names)} than this machine. Give all of them the same.",
+            f"Settings on worker {machine} differ from this machine: {', '.join(names)}. Use the same values "
+            "on all machines.",
         )
 
 
@@ -160,12 +165,12 @@ def _check_demo_accounts() -> Iterator[Finding]:
     if not people.is_demo():
         return
     if settings.MODE == "demo":
-        yield Finding(WARNING, "This is a demonstration: its sign-ins are shown to everybody. Keep nothing real in it.")
+        yield Finding(WARNING, "Demo mode is on and the sign-in credentials are public. Do not store real data here.")
     else:
         yield Finding(
             ERROR,
-            "People of a demonstration can sign in here, with a password that every visitor was shown. "
-            f"Run `{format_command('portal retire-demo')}`.",
+            "Demo accounts with a publicly known password can still sign in. Run "
+            f"`{format_command('portal retire-demo')}`.",
         )
 
 
@@ -176,14 +181,15 @@ def _check_audit_log() -> Iterator[Finding]:
     except OSError as error:
         yield Finding(
             WARNING,
-            f"The anchors in {settings.ANCHOR_FILE} cannot be read ({error.strerror}). Rollbacks go on. Until this "
-            "is repaired, the record is not anchored, and a database restored from a backup may not be recognised.",
+            f"Could not read the anchor file {settings.ANCHOR_FILE} ({error.strerror}). Rollbacks are not "
+            "affected. Until this is fixed, the audit log is not anchored and a database restore may go "
+            "undetected.",
         )
     report = daily_check.load_latest_report()
     if report and report.faults:
-        yield from (Finding(ERROR, f"Verified {report.at}: {fault}") for fault in report.faults)
+        yield from (Finding(ERROR, f"Audit log verification failed at {report.at}: {fault}") for fault in report.faults)
     elif report:
-        yield Finding(OK, f"The record was whole at {report.at}: {report.records} entries verified.")
+        yield Finding(OK, f"Audit log verified at {report.at}: {report.records} entries intact.")
 
 
 def _check_anchors() -> Iterator[Finding]:
@@ -192,29 +198,30 @@ def _check_anchors() -> Iterator[Finding]:
     for anchor in mismatched:
         yield Finding(
             ERROR,
-            f"The record of {anchor.slug} does not hold number {anchor.seq} as it was anchored at {anchor.at}: it was "
-            f"rewritten, or restored from an older copy. Run {format_command('portal audit verify')}.",
+            f"Audit log entry {anchor.seq} of {anchor.slug} does not match the anchor written at {anchor.at}. "
+            "The log was modified or restored from an older backup. Run "
+            f"{format_command('portal audit verify')}.",
         )
     unanchored_since = writer.find_oldest_unanchored_at()
     if unanchored_since and (database_now() - unanchored_since).total_seconds() > MAX_ANCHOR_LAG_SECONDS:
         yield Finding(
             WARNING,
-            f"What was recorded since {unanchored_since:%Y-%m-%d %H:%M} UTC is not anchored in {settings.ANCHOR_FILE}. "
-            "A worker writes it; its log says what stands in the way.",
+            f"Audit log entries since {unanchored_since:%Y-%m-%d %H:%M} UTC are not anchored in "
+            f"{settings.ANCHOR_FILE}. Check the worker log for errors.",
         )
     elif latest_anchors and not mismatched:
-        yield Finding(OK, f"The record is anchored in {settings.ANCHOR_FILE}.")
+        yield Finding(OK, f"The audit log is anchored in {settings.ANCHOR_FILE}.")
 
 
 def _check_disk_space() -> Iterator[Finding]:
     """Check free space explicitly: reads still work on a full disk, so no other check would notice."""
     if (free_space := disk.get_free_bytes()) is None:
         return
-    summary = f"{free_space // 1_000_000:,} MB are free in {settings.DATA_DIR}"
+    summary = f"{free_space // 1_000_000:,} MB free in {settings.DATA_DIR}"
     if free_space < DISK_ERROR_BYTES:
-        yield Finding(ERROR, f"Only {summary}: what is kept there cannot be written any more. Make room.")
+        yield Finding(ERROR, f"Only {summary}. Data can no longer be written. Free up disk space.")
     elif free_space < DISK_WARNING_BYTES:
-        yield Finding(WARNING, f"Only {summary}. Make room before it is full.")
+        yield Finding(WARNING, f"Only {summary}. Free up disk space soon.")
     else:
         yield Finding(OK, f"{summary}.")
 
@@ -223,9 +230,13 @@ def _check_anchor_webhooks() -> Iterator[Finding]:
     for url in settings.ANCHOR_WEBHOOKS:
         state = webhooks.load_state(url)
         if state.trouble:
-            yield Finding(WARNING, f"Anchors wait since {state.since}: {state.trouble} It is tried again.")
+            yield Finding(
+                WARNING,
+                f"Anchor webhook delivery has been failing since {state.since}: {state.trouble} Delivery will be "
+                "retried.",
+            )
         elif state.taken_at:
-            yield Finding(OK, f"{state.host} took the newest anchors at {state.taken_at}.")
+            yield Finding(OK, f"Latest anchors delivered to {state.host} at {state.taken_at}.")
 
 
 def _check_encryption_keys() -> Iterator[Finding]:
@@ -247,25 +258,24 @@ def _check_encryption_keys() -> Iterator[Finding]:
         )
         yield Finding(
             ERROR,
-            f"{len(key_usage.lost)} of {decryptable_count + len(key_usage.lost)} stored secrets cannot be opened "
-            "with ENCRYPTION_KEYS: "
-            f"{names}. Put their key back, or enter them again.",
+            f"{len(key_usage.lost)} of {decryptable_count + len(key_usage.lost)} stored secrets cannot be "
+            f"decrypted with ENCRYPTION_KEYS: {names}. Restore the missing key or re-enter the secrets.",
         )
     else:
-        yield Finding(OK, f"Everything that is stored sealed can be opened ({decryptable_count}).")
+        yield Finding(OK, f"All stored secrets can be decrypted ({decryptable_count}).")
     if key_usage.outdated_count:
         yield Finding(
             WARNING,
-            f"{key_usage.outdated_count} stored secrets still need an older key of ENCRYPTION_KEYS. "
-            f"Run `{format_command('portal reseal')}`, then take the old key away.",
+            f"{key_usage.outdated_count} stored secrets are still encrypted with an old key. Run "
+            f"`{format_command('portal reseal')}`, then remove the old key from ENCRYPTION_KEYS.",
         )
     elif len(settings.ENCRYPTION_KEYS) > 1 and not key_usage.lost:
-        yield Finding(OK, "Nothing needs the older keys of ENCRYPTION_KEYS: they can be taken away.")
+        yield Finding(OK, "The old keys in ENCRYPTION_KEYS are no longer used and can be removed.")
 
 
 def _check_broker() -> Iterator[Finding]:
     if get_broker_status() == "down":
-        yield Finding(WARNING, "The broker is away. Rollbacks still run: every worker polls Postgres.")
+        yield Finding(WARNING, "The broker is unreachable. Rollbacks still run because workers poll PostgreSQL.")
         return
     client = redis.Redis.from_url(settings.REDIS_URL, socket_timeout=2)
     server_info = client.info("server")
@@ -278,7 +288,7 @@ def _check_broker() -> Iterator[Finding]:
         ),
     )
     if policy != "noeviction":
-        yield Finding(WARNING, f"The broker evicts ({policy}). Set maxmemory-policy to noeviction.")
+        yield Finding(WARNING, f"The broker's eviction policy is {policy}. Set maxmemory-policy to noeviction.")
 
 
 def _check_plugins() -> Iterator[Finding]:
@@ -291,9 +301,9 @@ def _check_plugins() -> Iterator[Finding]:
 def _check_settings() -> Iterator[Finding]:
     if not is_email_configured():
         yield Finding(
-            WARNING, "Mail does not leave this machine: people are told in chats and on devices only. Set EMAIL_URL."
+            WARNING, "Email is not configured, so only chat and push notifications are delivered. Set EMAIL_URL."
         )
     if settings.DEBUG:
-        yield Finding(WARNING, "DEBUG is on: error pages show the code. Turn it off outside development.")
+        yield Finding(WARNING, "DEBUG is on, so error pages expose source code. Turn it off outside development.")
     if not settings.SECURE:
-        yield Finding(WARNING, f"BASE_URL is {settings.BASE_URL}: without https, sign-ins can be read on the way.")
+        yield Finding(WARNING, f"BASE_URL ({settings.BASE_URL}) does not use HTTPS, so credentials can be intercepted.")

@@ -29,7 +29,7 @@ def get_choice(name: str, default: str, *alternatives: str) -> str:
     """Return a variable restricted to the given choices. Raises ImproperlyConfigured for any other value."""
     choice = get_str(name, default).lower()
     if choice not in {default, *alternatives}:
-        raise ImproperlyConfigured(f"{name} is {choice}. It can be {' or '.join((default, *alternatives))}.")
+        raise ImproperlyConfigured(f"Invalid {name} value {choice}: expected {' or '.join((default, *alternatives))}.")
     return choice
 
 
@@ -40,8 +40,8 @@ def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
     """
     if not allow_weak and (len(key) < 32 or len(set(key)) < 8 or key.startswith("django-insecure")):
         raise ImproperlyConfigured(
-            "SECRET_KEY can be guessed: it is too short, or an example. Nothing was started. Give at least 32 "
-            f"random characters: {format_command('up')} makes them by itself, and bin/secrets for Docker Compose."
+            "Cannot start: SECRET_KEY is too weak or is an example value. Use at least 32 random characters. "
+            f"{format_command('up')} generates a key automatically; for Docker Compose, run bin/secrets."
         )
 
 
@@ -108,25 +108,26 @@ def parse_email_url(url: str) -> EmailConfig:
         port, tls = None, None
     if tls is None or not parts.hostname:
         raise ImproperlyConfigured(
-            "EMAIL_URL must look like smtp://user:password@mail.example.com:587, smtps://… or postmark://?server_token=…"
+            "Invalid EMAIL_URL: expected smtp://user:password@mail.example.com:587, smtps://… or "
+            "postmark://?server_token=…"
         )
     starttls = not tls and parse_qs(parts.query).get("starttls", ["yes"])[0] != "no"
     return EmailConfig(
-        "django.core.mail.backends.smtp.EmailBackend",
-        parts.hostname,
-        port or (465 if tls else 587),
-        unquote(parts.username or ""),
-        unquote(parts.password or ""),
-        starttls,
-        tls,
+        backend="django.core.mail.backends.smtp.EmailBackend",
+        host=parts.hostname,
+        port=port or (465 if tls else 587),
+        user=unquote(parts.username or ""),
+        password=unquote(parts.password or ""),
+        starttls=starttls,
+        tls=tls,
     )
 
 
 def _build_anymail_config(service: str, query: Mapping[str, list[str]]) -> EmailConfig:
     if not query:
         raise ImproperlyConfigured(
-            f"EMAIL_URL names {service}, but not how to sign in there. Add what Anymail calls its settings, in small "
-            "letters: postmark://?server_token=… or mailgun://?api_key=…&sender_domain=…"
+            f"EMAIL_URL has no credentials for {service}. Add the Anymail settings as lowercase query "
+            "parameters, such as postmark://?server_token=… or mailgun://?api_key=…&sender_domain=…"
         )
     options = {f"{service}_{option}".upper(): values[-1] for option, values in query.items()}
     return EmailConfig(f"anymail.backends.{service}.EmailBackend", anymail_settings=options)
@@ -172,9 +173,11 @@ def build_sso_config(
     parts = urlsplit(issuer)
     is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
     if not parts.hostname or not (parts.scheme == "https" or is_local_http) or parts.query or parts.fragment:
-        raise ImproperlyConfigured("OIDC_ISSUER must look like https://sign-in.example.com, without ? and #.")
+        raise ImproperlyConfigured(
+            "Invalid OIDC_ISSUER: expected a URL such as https://sign-in.example.com, with no query string or fragment."
+        )
     if not client_id or not client_secret:
-        raise ImproperlyConfigured("OIDC_ISSUER is set: set OIDC_CLIENT_ID and OIDC_CLIENT_SECRET as well.")
+        raise ImproperlyConfigured("OIDC_CLIENT_ID and OIDC_CLIENT_SECRET are required when OIDC_ISSUER is set.")
     return SingleSignOnConfig(issuer, client_id, client_secret, name, tuple(scopes), groups_claim, trusts_emails)
 
 

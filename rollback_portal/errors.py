@@ -20,20 +20,18 @@ from rollback_portal.request_body import get_limit_megabytes
 
 logger = logging.getLogger("apps.errors")
 # The COMMIT's result may have been lost, or a later COMMIT of the request may have failed: the outcome is unknown.
-UNKNOWN_OUTCOME_MESSAGE = "Look whether the last change was kept before you repeat it."
+UNKNOWN_OUTCOME_MESSAGE = "Check whether your last change was saved before retrying."
 DATABASE_ERROR_MESSAGES = {
-    "away": f"The database does not answer at this moment. {UNKNOWN_OUTCOME_MESSAGE}",
-    "full": (
-        f"The disk of the database is full. Whoever runs the portal has to make room there. {UNKNOWN_OUTCOME_MESSAGE}"
-    ),
+    "away": f"The database is currently unavailable. {UNKNOWN_OUTCOME_MESSAGE}",
+    "full": (f"The database disk is full. Ask the portal operator to free up space. {UNKNOWN_OUTCOME_MESSAGE}"),
 }
 
 
 def bad_request(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
     """Return 400 for a request that Django could not parse, or 413 if it was too large."""
     too_large = isinstance(exception, RequestDataTooBig)
-    size_message = f"What you sent is larger than {get_limit_megabytes(exception)} MB."
-    message = size_message if too_large else "The request could not be read."
+    size_message = f"The request exceeds the {get_limit_megabytes(exception)} MB limit."
+    message = size_message if too_large else "The request is malformed."
     error = InvalidInputError(message)
     error.status = 413 if too_large else 400
     return middleware.render_error(request, error)
@@ -41,12 +39,14 @@ def bad_request(request: HttpRequest, exception: Exception | None = None) -> Htt
 
 def forbidden(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
     """Return 403 for an action without the required permission."""
-    return middleware.render_error(request, ForbiddenError(str(exception or "") or "You may not do this."))
+    return middleware.render_error(
+        request, ForbiddenError(str(exception or "") or "You do not have permission to do this.")
+    )
 
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     """Return 403 for a form that failed the CSRF check."""
-    message = "This form has grown old, or it did not come from this portal. Load the page again."
+    message = "This form has expired or was submitted from another site. Reload the page and try again."
     return middleware.render_error(request, ForbiddenError(message, code="csrf"))
 
 
@@ -57,9 +57,7 @@ def not_found(request: HttpRequest, exception: Exception | None = None) -> HttpR
 
 def too_many_requests(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
     """Return 429 with a Retry-After header."""
-    response = middleware.render_error(
-        request, RateLimitError("There were too many tries in a short time.", retry_after=60)
-    )
+    response = middleware.render_error(request, RateLimitError("Too many attempts. Try again later.", retry_after=60))
     response["Retry-After"] = "60"
     return response
 
@@ -72,7 +70,7 @@ def server_error(request: HttpRequest) -> HttpResponse:
     error = sys.exc_info()[1]
     if isinstance(error, OperationalError | InterfaceError):
         is_outage = is_connection_error(error)
-        summary = "the database is away" if is_outage else "database error"
+        summary = "database unavailable" if is_outage else "database error"
         traceback = None if is_outage else error
         logger.error(
             "%s: %s %s", summary, request.method, ascii(request.path), exc_info=traceback, extra={"request": request}
@@ -81,9 +79,9 @@ def server_error(request: HttpRequest) -> HttpResponse:
     error_id = uuid4().hex[:12]
     logger.error("error %s: %s %s", error_id, request.method, ascii(request.path), extra={"request": request})
     if request.path.startswith("/api/"):
-        message = "The portal made a mistake. Ask its operator to look for this number in the log."
+        message = "Internal server error. Send the error ID to the portal operator."
         return problem_response(500, "broken", message, error=error_id)
-    return HttpResponse(_render_error_page(500, f"Its number in the log is {error_id}."), status=500)
+    return HttpResponse(_render_error_page(500, f"Error ID: {error_id}."), status=500)
 
 
 def _database_unavailable(request: HttpRequest, state: str) -> HttpResponse:
@@ -103,5 +101,5 @@ def _render_error_page(status: int, reason: str) -> str:
     try:
         return render_to_string(f"errors/{status}.html", {"reason": reason})
     except Exception:
-        logger.exception("the page of a mistake could not be made")
-        return f"<!doctype html><title>Rollback Portal</title><p>The portal made a mistake. {reason}</p>"
+        logger.exception("Failed to render the error page")
+        return f"<!doctype html><title>Rollback Portal</title><p>Internal server error. {reason}</p>"

@@ -23,7 +23,7 @@ logger = logging.getLogger(__name__)
 
 _migrations_confirmed: list[bool] = []
 _keys_confirmed: list[bool] = []
-_broker_status_cache: dict[str, float | str] = {"asked": 0.0, "is": "down"}
+_broker_status_cache: dict[str, float | str] = {"checked_at": 0.0, "status": "down"}
 BROKER_CACHE_SECONDS = 5.0
 BROKER_TIMEOUT_SECONDS = 0.5  # a hung broker must not delay the response
 
@@ -80,13 +80,13 @@ def _has_known_keys() -> bool:
 
 def get_broker_status() -> str:
     """Return "up" or "down". The ping has a short timeout and is cached for a few seconds."""
-    if time.monotonic() - float(_broker_status_cache["asked"]) > BROKER_CACHE_SECONDS:
+    if time.monotonic() - float(_broker_status_cache["checked_at"]) > BROKER_CACHE_SECONDS:
         try:
             timeouts = {"socket_connect_timeout": BROKER_TIMEOUT_SECONDS, "socket_timeout": BROKER_TIMEOUT_SECONDS}
             with redis.Redis.from_url(settings.REDIS_URL, **timeouts) as client:
                 client.ping()
-            _broker_status_cache["is"] = "up"
+            _broker_status_cache["status"] = "up"
         except redis.RedisError:
-            _broker_status_cache["is"] = "down"
-        _broker_status_cache["asked"] = time.monotonic()
-    return str(_broker_status_cache["is"])
+            _broker_status_cache["status"] = "down"
+        _broker_status_cache["checked_at"] = time.monotonic()
+    return str(_broker_status_cache["status"])

@@ -44,8 +44,8 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Drills", "/drills/"),
     ),
     "Settings": (
-        MenuItem("People and roles", "/people/"),
-        MenuItem("First steps", "/start/", ADMINISTER),
+        MenuItem("Users and roles", "/people/"),
+        MenuItem("Getting started", "/start/", ADMINISTER),
         MenuItem("Connections", "/connections/"),
         MenuItem("Status page", "/status-page/", ADMINISTER),
         MenuItem("Notifications", "/routes/", ADMINISTER),

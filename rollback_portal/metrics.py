@@ -58,18 +58,18 @@ class PortalCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics. Runs about ten queries, each over open rows only."""
-        yield _build_labelled_gauge("portal_info", "The version that runs.", ["version"], {VERSION: 1})
+        yield _build_labelled_gauge("portal_info", "Running portal version.", ["version"], {VERSION: 1})
         if (free_space := disk.get_free_bytes()) is not None:
             yield GaugeMetricFamily(
-                "portal_disk_free_bytes", "Room left in the data directory of this machine.", free_space
+                "portal_disk_free_bytes", "Free disk space in this machine's data directory.", free_space
             )
         try:
             database_metrics = list(_collect_database_metrics())
         except DatabaseError as error:
             log_database_error(logger, error, "Collecting metrics")
-            yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 0)
+            yield GaugeMetricFamily("portal_database_up", "Whether PostgreSQL is reachable.", 0)
             return
-        yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 1)
+        yield GaugeMetricFamily("portal_database_up", "Whether PostgreSQL is reachable.", 1)
         yield from database_metrics
 
     def describe(self) -> Iterator[Metric]:
@@ -79,48 +79,46 @@ class PortalCollector(Collector):
 
 def _collect_database_metrics() -> Iterator[Metric]:
     now = database_now()
-    yield GaugeMetricFamily("portal_workers", "Workers that are alive.", count_live_workers())
-    yield GaugeMetricFamily("portal_broker_up", "Whether the broker answers.", int(get_broker_status() == "up"))
+    yield GaugeMetricFamily("portal_workers", "Number of live workers.", count_live_workers())
+    yield GaugeMetricFamily("portal_broker_up", "Whether the broker is reachable.", int(get_broker_status() == "up"))
     runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
     waiting_since = Coalesce("approved_at", "proposed_at")  # exclude the time spent awaiting approval
-    yield from _collect_backlog_gauges(
-        "portal_rollbacks", "Rollbacks that have not ended", runs, "state", waiting_since, now
-    )
+    yield from _collect_backlog_gauges("portal_rollbacks", "Unfinished rollbacks", runs, "state", waiting_since, now)
     open_requests = Question.objects.filter(state="open")
     yield from _collect_backlog_gauges(
-        "portal_approval_requests", "Approval requests that are open", open_requests, "kind", "asked_at", now
+        "portal_approval_requests", "Open approval requests", open_requests, "kind", "asked_at", now
     )
     notices = Notice.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
     yield from _collect_backlog_gauges(
-        "portal_messages", "Messages that should have left", notices, "state", "next_attempt_at", now
+        "portal_messages", "Notifications due for delivery", notices, "state", "next_attempt_at", now
     )
     oldest_probe_due_at = Probe.objects.filter(next_at__lt=now).aggregate(at=Min("next_at"))["at"]
     yield _build_age_gauge(
-        "portal_probe_late_seconds", "How late the outside probe is that waits longest.", oldest_probe_due_at, now
+        "portal_probe_late_seconds", "Delay of the most overdue synthetic check.", oldest_probe_due_at, now
     )
     slowdowns = [
         rate.actual_seconds / rate.configured_seconds
         for rate in measure_intervals().values()
         if not rate.is_on_schedule
     ]
-    yield GaugeMetricFamily("portal_probe_slow_environments", "Environments that are asked too seldom.", len(slowdowns))
-    slowdown_help = (
-        "How many times as long as is set passes between two rounds of the slowest of them; 1 while there is none."
+    yield GaugeMetricFamily(
+        "portal_probe_slow_environments", "Environments with synthetic checks behind schedule.", len(slowdowns)
     )
+    slowdown_help = "Highest ratio of actual to configured synthetic check interval (1 if all are on schedule)."
     yield GaugeMetricFamily("portal_probe_slowdown", slowdown_help, max(slowdowns, default=1.0))
     with suppress(OSError):  # `doctor` reports it; omit the unknown metric
         unanchored_since = writer.find_oldest_unanchored_at()
         yield _build_age_gauge(
-            "portal_record_unanchored_seconds", "Age of the oldest entry without an anchor.", unanchored_since, now
+            "portal_record_unanchored_seconds", "Age of the oldest unanchored audit log entry.", unanchored_since, now
         )
     if settings.LAST_BACKUP_FILE.exists():
         backed_up_at = datetime.fromisoformat(settings.LAST_BACKUP_FILE.read_text().strip())
         yield _build_age_gauge(
-            "portal_backup_age_seconds", "Age of the newest backup that `backup` made.", backed_up_at, now
+            "portal_backup_age_seconds", "Age of the latest backup created by the `backup` command.", backed_up_at, now
         )
     if report := daily_check.load_latest_report():
         is_intact = int(not report.faults)
-        yield GaugeMetricFamily("portal_record_whole", "Whether the record was whole when last verified.", is_intact)
+        yield GaugeMetricFamily("portal_record_whole", "Whether the audit log passed its last verification.", is_intact)
 
 
 def _collect_backlog_gauges(
@@ -137,7 +135,7 @@ def _collect_backlog_gauges(
         name, f"{help_text}.", [label], {label_value: count for label_value, count, _ in groups}
     )
     ages = {label_value: max(0.0, (now - oldest).total_seconds()) for label_value, _, oldest in groups}
-    yield _build_labelled_gauge(f"{name}_oldest_seconds", f"{help_text}: age of the oldest.", [label], ages)
+    yield _build_labelled_gauge(f"{name}_oldest_seconds", f"{help_text}: age of the oldest in seconds.", [label], ages)
 
 
 def _build_labelled_gauge(name: str, help_text: str, labels: list[str], values: dict[str, float]) -> Metric:

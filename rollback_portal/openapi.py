@@ -20,17 +20,19 @@ IDEMPOTENCY_KEY_PARAMETER = {
     "in": "header",
     "required": False,
     "schema": {"type": "string", "minLength": 1, "maxLength": 200},
-    "description": "Same key and body: the first answer. Other body: 422. Still under way: 409.",
+    "description": "Repeating a request with the same key and body returns the original response. "
+    "Returns 422 if the body "
+    "differs, or 409 if the original request is still in progress.",
 }
 ERROR_RESPONSES = {
-    "401": "No valid token",
-    "403": "The scope or the right is missing",
-    "404": "There is no such thing here",
-    "409": "The state does not allow it",
-    "413": "The body is too large",
-    "415": "The body is compressed",
-    "422": "A field cannot be used",
-    "429": "Too many calls; see Retry-After",
+    "401": "Missing or invalid token",
+    "403": "Insufficient token scope or permissions",
+    "404": "Resource not found",
+    "409": "Conflict with the current state of the resource",
+    "413": "Request body too large",
+    "415": "Unsupported Content-Encoding",
+    "422": "Validation failed",
+    "429": "Rate limit exceeded; see Retry-After",
 }
 
 

@@ -14,8 +14,9 @@ from django.db import connections
 
 SESSION_INFO_SQL = "SELECT pg_backend_pid(), current_setting('statement_timeout'), current_setting('lock_timeout')"
 DIRECT_URL_ADVICE = (
-    "Give the direct address of the server, without the pooler: the portal keeps a pool of its own. Neon, Supabase, "
-    "DigitalOcean and RDS show both; a pooler's often has “pooler” or “proxy” in its name, or port 6432 or 6543."
+    "Use the server's direct connection URL: the portal has a built-in connection pool. Neon, Supabase, "
+    "DigitalOcean and RDS provide both URLs. A pooled URL often contains “pooler” or “proxy”, or uses port "
+    "6432 or 6543."
 )
 
 
@@ -35,18 +36,24 @@ def detect_pooler(alias: str = "default") -> str:
             )
     except psycopg.OperationalError as error:
         if "startup parameter" in str(error):
-            return f"A pooler answers there, which refuses the time limits that the portal needs. {DIRECT_URL_ADVICE}"
+            return (
+                f"The URL points to a connection pooler that rejects the required timeout settings. {DIRECT_URL_ADVICE}"
+            )
         return ""
 
 
 def diagnose_sessions(
     first_session: Any, second_session: Any, first_session_again: Any, *, expects_timeouts: bool
 ) -> str:
-    """Diagnose pooling from the session info of two open connections, the first queried twice. Pure."""
+    """Return a problem description if the sessions show signs of a pooler, otherwise an empty string.
+
+    Each argument is a row of (backend PID, statement_timeout, lock_timeout). With direct connections, two connections
+    have different PIDs, and one connection keeps its PID between queries.
+    """
     if first_session[0] == second_session[0] or first_session[0] != first_session_again[0]:
-        return f"A pooler answers there, which gives one connection to several users by turns. {DIRECT_URL_ADVICE}"
+        return f"The URL points to a connection pooler that shares connections between clients. {DIRECT_URL_ADVICE}"
     if expects_timeouts and "0" in first_session[1:]:
-        return f"Something in between drops the time limits that the portal asks for (`options`). {DIRECT_URL_ADVICE}"
+        return f"A proxy is dropping the required timeout settings (`options`). {DIRECT_URL_ADVICE}"
     return ""
 
 

@@ -1,7 +1,7 @@
-"""Keeps of a request's body only what may be taken: 1 MB, more for signed-in users' files and for some webhooks.
+"""Limits request body size: 1 MB, or more for authenticated uploads and some webhooks.
 
-Django stores a whole body before any view, sign-in or limit is asked, so a stranger could fill the disk with one
-request. What is too much is read and dropped here, so that whoever sends it still hears the refusal (413).
+Django buffers the whole body before any view, authentication or size check runs, so one anonymous request could fill
+the disk. Excess bytes are read and discarded here, so that the client still receives the 413 response.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class BodyTooLargeError(RequestDataTooBig):
     """The body exceeds the limit, which is given in `megabytes`."""
 
     def __init__(self, limit: int) -> None:
-        super().__init__(f"The body is larger than {limit} bytes.")
+        super().__init__(f"The request body exceeds {limit} bytes.")
         self.megabytes = limit // 1_048_576
 
 
@@ -94,9 +94,10 @@ def _is_multipart(scope: Message) -> bool:
 
 
 def _resolve_limit(scope: Message) -> int | None:
+    """Return the higher size limit that this request qualifies for, or None for the default."""
     request = ASGIRequest(scope, BytesIO())
     try:
-        if _is_multipart(scope) and any(knows(request) for knows in _upload_authorisers):
+        if _is_multipart(scope) and any(is_authorised(request) for is_authorised in _upload_authorisers):
             return int(settings.LARGEST_UPLOAD)
         return next(filter(None, (resolver(request) for resolver in _limit_resolvers)), None)
     finally:

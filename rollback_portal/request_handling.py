@@ -48,7 +48,7 @@ class ThreadPoolHandler(ASGIHandler):
 
             await lifespan.handle_lifespan(receive, send)
         elif scope["type"] != "http":
-            raise ValueError(f"Only HTTP is spoken here, not {scope['type']}.")
+            raise ValueError(f"Unsupported ASGI scope type {scope['type']}: only HTTP is supported.")
         elif scope["path"] == LIVENESS_PATH:
             await self.send_response(JsonResponse({"status": "alive"}), send)
         else:

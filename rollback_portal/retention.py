@@ -63,10 +63,10 @@ def get_retention_days() -> Mapping[str, int]:
         if name.strip() not in RETENTION_RULES or not days.strip().isdecimal():
             valid_names = ", ".join(RETENTION_RULES)
             raise ImproperlyConfigured(
-                f"KEEP_DAYS: “{entry}” is not understood. Write name=days; names are {valid_names}."
+                f"Invalid KEEP_DAYS entry “{entry}”: expected name=days. Valid names: {valid_names}."
             )
         if int(days) < (min_days := RETENTION_RULES[name.strip()].min_days):
-            raise ImproperlyConfigured(f"KEEP_DAYS: “{entry}” is too short. The least is {min_days}.")
+            raise ImproperlyConfigured(f"Invalid KEEP_DAYS entry “{entry}”: the minimum is {min_days}.")
         overrides[name.strip()] = min(int(days), MAX_RETENTION_DAYS)
     return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
 
@@ -117,9 +117,9 @@ def _delete_idempotent_responses(before: datetime) -> int:
 
 
 def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]
-    return rows.model._base_manager.filter(pk__in=list(rows.values_list("pk", flat=True)[:DELETE_BATCH_SIZE])).delete()[
-        0
-    ]
+    batch_ids = list(rows.values_list("pk", flat=True)[:DELETE_BATCH_SIZE])
+    deleted_count, _ = rows.model._base_manager.filter(pk__in=batch_ids).delete()
+    return deleted_count
 
 
 RETENTION_RULES: Mapping[str, RetentionRule] = {

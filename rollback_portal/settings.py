@@ -19,7 +19,7 @@ MODE = env.get_str("PORTAL_MODE", "up")  # demo mode shows credentials and simul
 INSTANCE = env.get_str("PORTAL_INSTANCE", "portal")  # separates the cookies of instances on one host
 DATA_DIR = Path(env.get_str("PORTAL_DATA_DIR", str(distribution.get_default_data_dirs()[0])))
 
-SECRET_KEY = env.get_required("SECRET_KEY", f"Give a long random text; {CALLED('up')} makes one by itself.")
+SECRET_KEY = env.get_required("SECRET_KEY", f"Set it to a long random string, or use {CALLED('up')} to generate one.")
 ENCRYPTION_KEYS = env.get_list("ENCRYPTION_KEYS")
 BASE_URL = env.get_str("BASE_URL", "http://localhost:8000").rstrip("/")
 ALLOWED_HOSTS = [*env.get_list("ALLOWED_HOSTS", "127.0.0.1,[::1]"), "localhost"]  # for local /readyz probes
@@ -118,7 +118,7 @@ TEMPLATES = [
 FORM_RENDERER = "django.forms.renderers.TemplatesSetting"  # our templates override Django's
 
 DATABASE_URL = env.get_required(
-    "DATABASE_URL", f"Use {CALLED('demo')} or {CALLED('up')}, or give the URL of a PostgreSQL 16 or newer server."
+    "DATABASE_URL", f"Set it to the URL of a PostgreSQL 16 or newer server, or use {CALLED('demo')} or {CALLED('up')}."
 )
 DATABASE_OWNER_URL = env.get_str("DATABASE_OWNER_URL")
 DATABASES = {"default": env.build_database_config(DATABASE_URL)}

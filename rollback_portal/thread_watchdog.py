@@ -15,9 +15,7 @@ from queue import SimpleQueue
 from typing import Any
 
 EXIT_OUT_OF_MEMORY = 71
-OUT_OF_MEMORY_MESSAGE = (
-    b"A thread found no memory to begin with, and somebody waits for it. This process ends, to be started anew.\n"
-)
+OUT_OF_MEMORY_MESSAGE = b"Out of memory while starting a thread. Exiting so that the process can be restarted.\n"
 
 
 def install() -> None:
@@ -36,6 +34,7 @@ def _start_watchdog() -> None:
 
 
 def _exit_on_failed_thread_start(failures: SimpleQueue[Any], default_hook: Callable[[Any], object]) -> None:
+    """Exit the process if a report is about a thread that failed to start. Pass other reports to `default_hook`."""
     while unraisable := failures.get():
         if "in thread started by" in (unraisable.err_msg or ""):
             os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, OUT_OF_MEMORY_MESSAGE)

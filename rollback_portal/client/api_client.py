@@ -92,7 +92,7 @@ class PortalClient:
             return self._request_json("POST", path, payload, idempotency_key)
         except UnavailableError as error:
             advice = (
-                "It may have been done: look before you repeat it."
+                "The request may have succeeded. Check before retrying."
                 if error.may_have_arrived
                 else "Nothing was changed."
             )
@@ -109,8 +109,8 @@ class PortalClient:
                     elif line.startswith(b"data: "):
                         yield json.loads(line.removeprefix(b"data: "))
             except (OSError, http.client.HTTPException, ValueError) as error:
-                raise UnavailableError(f"The stream of {self.url} broke off ({error}).") from None
-        raise UnavailableError(f"{self.url} has ended the stream.")
+                raise UnavailableError(f"Lost the event stream from {self.url} ({error}).") from None
+        raise UnavailableError(f"{self.url} closed the event stream.")
 
     def _request_json(self, method: str, path: str, body: Any = None, idempotency_key: str = "") -> Any:
         headers = {"Content-Type": "application/json", "Idempotency-Key": idempotency_key} if idempotency_key else {}
@@ -120,7 +120,7 @@ class PortalClient:
                 return json.load(response)
             except (OSError, http.client.HTTPException, ValueError):
                 raise UnavailableError(
-                    f"{self.url} does not answer like a Rollback Portal. Is PORTAL_URL right?"
+                    f"Unexpected response from {self.url}. Check that PORTAL_URL points to a Rollback Portal server."
                 ) from None
 
     def _build_request(
@@ -141,25 +141,27 @@ class PortalClient:
         except (OSError, http.client.HTTPException) as error:
             reason = getattr(error, "reason", error)
             raise UnavailableError(
-                f"{self.url} does not answer ({reason}). Is the network there, "
-                "and PORTAL_URL right? On the portal's own "
-                f"machine `{format_command('portal doctor')}` says what is wrong.",
+                f"Could not reach {self.url} ({reason}). Check your network connection and PORTAL_URL, or run "
+                f"`{format_command('portal doctor')}` on the server.",
                 may_have_arrived=not isinstance(reason, ConnectionRefusedError | socket.gaierror),
             ) from None
 
     def _convert_http_error(self, error: urllib.error.HTTPError) -> ClientError:
+        """Map an HTTP error status to UsageError (3xx), RejectedError (4xx) or UnavailableError (anything else)."""
         if 300 <= error.code < 400:
-            return UsageError(f"{self.url} leads to {error.headers.get('Location')}. Set PORTAL_URL to where it leads.")
+            return UsageError(
+                f"{self.url} redirects to {error.headers.get('Location')}. Set PORTAL_URL to the redirect target."
+            )
         try:
             problem = json.load(error)
-            problem["detail"]
+            problem["detail"]  # raises unless this is one of the portal's error documents
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
             return UnavailableError(
-                f"{self.url} answers {error.code} {error.reason}, and not as a Rollback Portal does."
+                f"{self.url} returned {error.code} {error.reason}. The response is not a Rollback Portal API response."
             )
         if error.code >= 500:
             return UnavailableError(str(problem["detail"]))
-        token_advice = f"Make a token on {self.url}/profile/ and set PORTAL_TOKEN."
+        token_advice = f"Create an API token at {self.url}/profile/ and set PORTAL_TOKEN."
         return RejectedError(
             problem, token_advice if problem.get("code") in {"unauthenticated", "scope_missing"} else ""
         )
@@ -171,11 +173,11 @@ def from_environment() -> PortalClient:
     if not url or not token:
         missing = " and ".join(name for name, value in (("PORTAL_URL", url), ("PORTAL_TOKEN", token)) if not value)
         raise UsageError(
-            f"Set {missing}. PORTAL_URL is the address of your portal, such as https://portal.example.com; a token is "
-            "made on your profile page there."
+            f"Set {missing}. PORTAL_URL is the portal's base URL, such as https://portal.example.com. Create "
+            "an API token on your profile page."
         )
     if urlsplit(url).scheme not in {"http", "https"} or not urlsplit(url).hostname:
-        raise UsageError(f"PORTAL_URL is {url}. It must look like https://portal.example.com.")
+        raise UsageError(f"Invalid PORTAL_URL {url}: expected a URL such as https://portal.example.com.")
     if not (token.isascii() and token.isprintable()):
-        raise UsageError("PORTAL_TOKEN is no token: it has characters that no token has. Copy it again.")
+        raise UsageError("PORTAL_TOKEN contains invalid characters. Copy the token again.")
     return PortalClient(url, token)

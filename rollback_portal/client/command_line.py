@@ -22,11 +22,11 @@ from rollback_portal.distribution import format_command
 
 EXIT_OK, EXIT_NEGATIVE, EXIT_USAGE, EXIT_REJECTED, EXIT_UNAVAILABLE, EXIT_INTERRUPTED = 0, 1, 2, 3, 4, 130
 EXIT_CODES_HELP = """exit codes:
-  0  done; the gate is open; the rollback succeeded
-  1  the gate is closed; the rollback ended otherwise
-  2  the command line, PORTAL_URL or PORTAL_TOKEN does not say enough; nothing was done
-  3  the portal refused, and said why
-  4  the portal did not answer"""
+  0  success, the deploy gate is open, or the rollback succeeded
+  1  the deploy gate is closed, or the rollback did not succeed
+  2  missing or invalid arguments, PORTAL_URL or PORTAL_TOKEN; nothing was changed
+  3  the portal rejected the request
+  4  the portal is unavailable"""
 
 
 @dataclass(frozen=True)
@@ -43,10 +43,12 @@ COMMANDS = {
     "incidents": Command("List open incidents.", incidents.list_incidents, incidents.format_incidents),
     "declare": Command("Declare an incident.", incidents.declare, incidents.format_declaration),
     "propose": Command("Propose a rollback for an incident.", rollbacks.propose, rollbacks.format_proposal),
-    "approve": Command("Approve or reject what waits for you.", rollbacks.approve, rollbacks.format_vote_result),
-    "watch": Command("Watch an incident or a rollback until it is over.", watching.watch, is_success=bool),
+    "approve": Command(
+        "Approve or reject a pending approval request.", rollbacks.approve, rollbacks.format_vote_result
+    ),
+    "watch": Command("Follow an incident or rollback until it ends.", watching.watch, is_success=bool),
     "gate": Command(
-        "Ask whether a version may go out.",
+        "Check whether a version can be deployed.",
         releases.check_gate,
         releases.format_verdict,
         lambda verdict: verdict["pass"],
@@ -95,23 +97,34 @@ def _build_parser() -> ArgumentParser:
             epilog=EXIT_CODES_HELP,
             formatter_class=RawDescriptionHelpFormatter,
         )
-        parsers[name].add_argument("--json", action="store_true", help="print what the API answers")
+        parsers[name].add_argument("--json", action="store_true", help="print the API response as JSON")
     for name in ("declare", "gate", "register"):
-        parsers[name].add_argument("--service", metavar="SLUG", help="where there is more than one")
-        parsers[name].add_argument("--environment", metavar="NAME", help="the only one in production")
+        parsers[name].add_argument(
+            "--service", metavar="SLUG", help="service slug (required if there are several services)"
+        )
+        parsers[name].add_argument(
+            "--environment", metavar="NAME", help="environment name (default: the only production environment)"
+        )
     _add_incident_arguments(parsers["incidents"], parsers["declare"])
     _add_rollback_arguments(parsers["propose"], parsers["approve"])
-    parsers["watch"].add_argument("what", nargs="?", metavar="INC-12 or RB-7", help="the only open incident")
+    parsers["watch"].add_argument(
+        "what",
+        nargs="?",
+        metavar="INC-12 or RB-7",
+        help="incident or rollback to follow (default: the only open incident)",
+    )
     _add_release_arguments(parsers["gate"], parsers["register"])
     return parser
 
 
 def _add_incident_arguments(listing: ArgumentParser, declare: ArgumentParser) -> None:
-    listing.add_argument("--all", action="store_true", help="also those that are over")
-    listing.add_argument("--service", metavar="SLUG", help="only of this service")
-    declare.add_argument("title", nargs="?", help="what is broken, in a few words; stakeholders read it")
-    declare.add_argument("--severity", type=_normalise_severity, metavar="P1", help="P0 to P3, or what you call it")
-    declare.add_argument("--summary", help="for those who work on it")
+    listing.add_argument("--all", action="store_true", help="include incidents that have ended")
+    listing.add_argument("--service", metavar="SLUG", help="filter by service")
+    declare.add_argument("title", nargs="?", help="short incident title, visible to stakeholders")
+    declare.add_argument(
+        "--severity", type=_normalise_severity, metavar="P1", help="P0 to P3, or a custom severity name"
+    )
+    declare.add_argument("--summary", help="details for responders")
 
 
 def _normalise_severity(text: str) -> str:
@@ -120,29 +133,52 @@ def _normalise_severity(text: str) -> str:
 
 
 def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser) -> None:
-    propose.add_argument("incident", nargs="?", metavar="INC-12", help="the only open one")
-    propose.add_argument("--playbook", metavar="SLUG", help="without it you pick one of those that are advised")
-    propose.add_argument("--target", metavar="VERSION", help="the newest good one from before the incident")
-    propose.add_argument("--input", metavar="NAME=VALUE", action="append", default=[], help="an input of the playbook")
-    propose.add_argument("--reason", help="why, where the target was rolled back before")
-    approve.add_argument("rollback", nargs="?", metavar="RB-7", help="without it you pick what waits for you")
-    approve.add_argument("--reject", action="store_true", help="say no")
-    approve.add_argument("--note", help="what others should know")
-    approve.add_argument("--plan", metavar="HASH", help="vote only if the plan is still this one")
-    approve.add_argument("--yes", action="store_true", help="do not ask again")
+    propose.add_argument(
+        "incident", nargs="?", metavar="INC-12", help="incident reference (default: the only open incident)"
+    )
+    propose.add_argument(
+        "--playbook", metavar="SLUG", help="playbook to run (default: choose from the recommended playbooks)"
+    )
+    propose.add_argument(
+        "--target",
+        metavar="VERSION",
+        help="rollback target (default: the latest known good release before the incident)",
+    )
+    propose.add_argument(
+        "--input", metavar="NAME=VALUE", action="append", default=[], help="playbook input (repeatable)"
+    )
+    propose.add_argument("--reason", help="reason for choosing a target that was previously rolled back")
+    approve.add_argument(
+        "rollback",
+        nargs="?",
+        metavar="RB-7",
+        help="rollback reference (default: choose from your pending approval requests)",
+    )
+    approve.add_argument("--reject", action="store_true", help="reject the request")
+    approve.add_argument("--note", help="comment to add to your decision")
+    approve.add_argument("--plan", metavar="HASH", help="submit the decision only if the plan hash matches")
+    approve.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     for parser in (propose, approve):
-        parser.add_argument("--accept", metavar="LOSS", action="append", default=[], help="a loss, word for word")
         parser.add_argument(
-            "--confirm", metavar="SERVICE", default="", help="the service's name, where it is asked for"
+            "--accept",
+            metavar="LOSS",
+            action="append",
+            default=[],
+            help="accept a data loss item by its exact text (repeatable)",
+        )
+        parser.add_argument(
+            "--confirm", metavar="SERVICE", default="", help="service name, if confirmation is required"
         )
 
 
 def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser) -> None:
     for parser in (gate, register):
         parser.add_argument("version")
-        parser.add_argument("--commit", metavar="SHA", help="the commit that the version is built from")
-    register.add_argument("--reference", required=True, metavar="ID", help="the host's own id of the deployment")
+        parser.add_argument("--commit", metavar="SHA", help="commit the version was built from")
+    register.add_argument("--reference", required=True, metavar="ID", help="deployment ID at the hosting provider")
     register.add_argument("--author")
     register.add_argument("--summary")
-    register.add_argument("--flag", action="append", default=[], help="a feature flag that came with it")
-    register.add_argument("--playbook", metavar="SLUG", help="how to take it back")
+    register.add_argument(
+        "--flag", action="append", default=[], help="feature flag shipped with this deployment (repeatable)"
+    )
+    register.add_argument("--playbook", metavar="SLUG", help="playbook for rolling back this deployment")

@@ -18,7 +18,7 @@ def list_incidents(portal: PortalClient, args: Namespace) -> list[dict[str, Any]
 
 def format_incidents(incidents: list[dict[str, Any]]) -> str:
     if not incidents:
-        return "No incident is open."
+        return "No open incidents."
     rows = [
         (
             incident["reference"],
@@ -30,21 +30,20 @@ def format_incidents(incidents: list[dict[str, Any]]) -> str:
         )
         for incident in incidents
     ]
-    return format_table(("", "", "STATE", "WHERE", "SINCE", "WHAT IS BROKEN"), rows)
+    return format_table(("", "", "STATE", "ENVIRONMENT", "AGE", "TITLE"), rows)
 
 
 def declare(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     """Declare an incident, prompting for missing details. Raises UsageError if there is no terminal."""
-    title = args.title or (prompt("What is broken, in a few words?") if is_interactive() else "")
+    title = args.title or (prompt("Incident title:") if is_interactive() else "")
     if not title:
-        raise UsageError(f"Say what is broken: {format_command('portal declare')} 'TITLE'.")
+        raise UsageError(f"A title is required: {format_command('portal declare')} 'TITLE'.")
     severity = args.severity
     if not severity:
         severities = portal.get("/severities")["items"]
-        hint = "Say how bad it is: --severity P1."
-        severity = choose("severity", severities, lambda option: f"{option['severity']}  {option['meaning']}", hint)[
-            "severity"
-        ]
+        hint = "Specify a severity, such as --severity P1."
+        choice = choose("severity", severities, lambda option: f"{option['severity']}  {option['meaning']}", hint)
+        severity = choice["severity"]
     service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     body = {"title": title, "severity": severity, "service": service, "environment": environment}
     incident: dict[str, Any] = portal.post("/incidents", {**body, "summary": args.summary})

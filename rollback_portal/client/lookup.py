@@ -22,7 +22,7 @@ def resolve_environment(portal: PortalClient, service: str | None, environment: 
         "service",
         services,
         lambda candidate: f"{candidate['slug']}  {candidate['name']}",
-        "Say which service: --service SLUG.",
+        "Specify a service with --service SLUG.",
     )
     environments = [
         candidate for candidate in chosen_service["environments"] if environment in (None, candidate["name"])
@@ -30,7 +30,10 @@ def resolve_environment(portal: PortalClient, service: str | None, environment: 
     # Prefer production, the most likely target during an incident.
     environments = [candidate for candidate in environments if candidate["kind"] == "production"] or environments
     chosen_environment = choose(
-        "environment", environments, lambda candidate: candidate["name"], "Say which environment: --environment NAME."
+        "environment",
+        environments,
+        lambda candidate: candidate["name"],
+        "Specify an environment with --environment NAME.",
     )
     return chosen_service["slug"], chosen_environment["name"]
 
@@ -42,7 +45,7 @@ def resolve_incident(portal: PortalClient, reference: str | None) -> dict[str, A
             "incident",
             list(portal.paginate("/incidents", state=ACTIVE)),
             format_incident,
-            "Say which incident, such as INC-12.",
+            "Specify an incident, such as INC-12.",
         )
     return _get_by_reference(portal, "/incidents", reference)
 
@@ -59,12 +62,16 @@ def format_incident(incident: dict[str, Any]) -> str:
 
 
 def _get_by_reference(portal: PortalClient, path: str, reference: str) -> dict[str, Any]:
-    if "-" in reference and reference.rpartition("-")[2].isdecimal() and len(reference) < 20:
+    """Fetch a resource by its reference (such as INC-12 or RB-7) or by its ID."""
+    # The length limit rules out a UUID whose last group happens to be all digits.
+    is_short_reference = "-" in reference and reference.rpartition("-")[2].isdecimal() and len(reference) < 20
+    if is_short_reference:
         for candidate in portal.paginate(path):
             if candidate["reference"].casefold() == reference.casefold():
                 return dict(candidate)
         raise UsageError(
-            f"There is no {reference} that you may see. `{format_command('portal incidents --all')}` lists incidents."
+            f"{reference} not found, or you do not have access to it. Run "
+            f"`{format_command('portal incidents --all')}` to list incidents."
         )
     resource: dict[str, Any] = portal.get(f"{path}/{quote(reference, safe='')}")
     return resource

@@ -34,8 +34,8 @@ def _get_ci_commit(version: str) -> str | None:
 def format_verdict(verdict: dict[str, Any]) -> str:
     """Format the gate's verdict with all its reasons."""
     headline = (
-        f"{verdict['version']} of {verdict['service']} may {'' if verdict['pass'] else 'not '}go to "
-        f"{verdict['environment']}."
+        f"{verdict['version']} of {verdict['service']} {'can' if verdict['pass'] else 'cannot'} be deployed "
+        f"to {verdict['environment']}."
     )
     return sanitise("\n".join([headline, *(f"- {reason}" for reason in verdict["reasons"])]))
 
@@ -43,7 +43,9 @@ def format_verdict(verdict: dict[str, Any]) -> str:
 def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     """Register a deployment. If an earlier attempt of the same job registered it, return that one unchanged."""
     if not args.reference:
-        raise UsageError("Give the host's own id of the deployment, by which it can be put back: --reference ID.")
+        raise UsageError(
+            "The hosting provider's deployment ID is required for rollbacks. Specify it with --reference ID."
+        )
     service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     body = {
         "service": service,
@@ -68,12 +70,12 @@ def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
 def _find_existing_deployment(
     portal: PortalClient, body: dict[str, Any], error: RejectedError
 ) -> dict[str, Any] | None:
+    """After a 409 Conflict, return the deployment with the same reference and version, if there is one."""
     if error.problem["status"] != 409:
         return None
     identity_fields = ("reference", "version")
-    deployments = portal.get("/deployments", service=body["service"], environment=body["environment"], limit=200)[
-        "items"
-    ]
+    page = portal.get("/deployments", service=body["service"], environment=body["environment"], limit=200)
+    deployments = page["items"]
     return next(
         (deployment for deployment in deployments if all(deployment[name] == body[name] for name in identity_fields)),
         None,
@@ -81,4 +83,4 @@ def _find_existing_deployment(
 
 
 def format_registration(deployment: dict[str, Any]) -> str:
-    return sanitise(f"{deployment['version']} is registered as {deployment['reference']}.")
+    return sanitise(f"Registered {deployment['version']} as {deployment['reference']}.")

@@ -13,8 +13,8 @@ from rollback_portal.client.terminal import choose, format_time, is_interactive,
 from rollback_portal.distribution import format_command
 
 STATE_LABELS = {
-    "granted": "approved by everybody needed",
-    "queued": "approved by everybody needed, about to start",
+    "granted": "approved",
+    "queued": "approved and queued",
     "needs_operator": "action needed",
 }
 
@@ -39,22 +39,22 @@ def _choose_playbook(portal: PortalClient, incident: dict[str, Any]) -> str:
     options = [option for option in advice["options"] if option["way"] == "rollback"]
     if options and is_interactive():
         print_message(f"{lookup.format_incident(incident)}\n{advice['because']}")
-    choice = choose("playbook", options, _format_option, "Say which playbook: --playbook SLUG.")
+    choice = choose("playbook", options, _format_option, "Specify a playbook with --playbook SLUG.")
     return str(choice["playbook"])
 
 
 def _format_option(option: dict[str, Any]) -> str:
     has_estimate = option["run_minutes"] is not None
     duration = (
-        f"{option['agree_minutes'] + option['run_minutes']} min with the approval" if has_estimate else "time not known"
+        f"{option['agree_minutes'] + option['run_minutes']}m including approval" if has_estimate else "no time estimate"
     )
-    return f"{option['playbook']}  ({duration}; {option['who_agrees']}; loses: {option['lost'] or 'nothing'})"
+    return f"{option['playbook']}  ({duration}; {option['who_agrees']}; data loss: {option['lost'] or 'none'})"
 
 
 def _parse_input(assignment: str) -> tuple[str, str]:
     name, separator, value = assignment.partition("=")
     if not separator:
-        raise UsageError(f"--input {assignment}: write it as NAME=VALUE.")
+        raise UsageError(f"Invalid --input {assignment}: expected NAME=VALUE.")
     return name, value
 
 
@@ -87,12 +87,13 @@ def format_status(approvals: dict[str, Any], state: str) -> str:
     ]
     deadline = approvals["due_at"] or approvals["expires_at"]
     return sanitise(
-        f"{len(approving_votes)} of {required_count} approved, missing {' and '.join(missing_roles)}, "
-        f"asked until {format_time(deadline)}"
+        f"{len(approving_votes)} of {required_count} approvals, waiting for {' and '.join(missing_roles)}, "
+        f"due {format_time(deadline)}"
     )
 
 
 def _is_unfilled(slot: dict[str, Any], approving_roles: list[str]) -> bool:
+    """Whether an approver slot needs more approvals. Its `role` may list alternatives separated by "|"."""
     return sum(role in slot["role"].split("|") for role in approving_roles) < slot["needed"]
 
 
@@ -101,7 +102,7 @@ def approve(portal: PortalClient, args: Namespace) -> dict[str, Any]:
     subject, path = _resolve_vote_subject(portal, args.rollback)
     if args.plan and args.plan != subject["plan_hash"]:
         raise UsageError(
-            f"The plan has changed: it is {subject['plan_hash']} now. Nothing was approved. Read it again."
+            f"The plan has changed (new hash: {subject['plan_hash']}). Nothing was approved. Review the new plan."
         )
     print_message("\n".join(_iter_review_lines(subject)))
     decision = "reject" if args.reject else "approve"
@@ -110,9 +111,9 @@ def approve(portal: PortalClient, args: Namespace) -> dict[str, Any]:
         is_interactive()
         and not args.yes
         and not needs_acceptance
-        and prompt(f"{decision.capitalize()} it? Type yes:") != "yes"
+        and prompt(f"{decision.capitalize()} this request? Type yes to confirm:") != "yes"
     ):
-        raise UsageError("Nothing was decided.")
+        raise UsageError("Cancelled. No decision was recorded.")
     vote = {"decision": decision, "plan_hash": subject["plan_hash"], "note": args.note}
     return _post_with_acceptance(portal, path, {**vote, "accepts": args.accept, "confirm": args.confirm})
 
@@ -125,8 +126,12 @@ def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[
     if reference is None:
         pending_requests = list(portal.paginate("/approvals"))
         if not pending_requests:
-            raise UsageError("Nothing waits for your approval. To see why, name the rollback: approve RB-7.")
-        approval_request = choose("request", pending_requests, _format_request, "Say which rollback: approve RB-7.")
+            raise UsageError(
+                "You have no pending approval requests. To check a specific rollback, pass its reference: approve RB-7."
+            )
+        approval_request = choose(
+            "request", pending_requests, _format_request, "Specify a rollback, such as: approve RB-7."
+        )
         open_runs = (
             portal.paginate("/rollbacks", state="awaiting_approval")
             if approval_request["kind"] == "rollback.start"
@@ -141,12 +146,12 @@ def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[
 
 def _format_request(approval_request: dict[str, Any]) -> str:
     requested_at = format_time(approval_request["asked_at"])
-    return f"{approval_request['title']}, asked at {requested_at} by {approval_request['requester']}"
+    return f"{approval_request['title']}, requested by {approval_request['requester']} at {requested_at}"
 
 
 def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:
     """Yield what an approver should read: a rollback's steps and warnings, or the request's facts."""
-    yield f"{subject['title']}, asked by {subject['requester']}"
+    yield f"{subject['title']}, requested by {subject['requester']}"
     yield from (f"  {step['position']:2}  {step['name']}" for step in subject.get("steps", ()))
     yield from (f"  !   {finding['text']}" for finding in subject.get("findings", ()) if finding["level"] != "ok")
     yield from (f"  {fact['label']}: {fact['text']}" for fact in subject.get("facts", ()))
@@ -155,7 +160,7 @@ def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:
 
 def format_vote_result(response: dict[str, Any]) -> str:
     approvals = response.get("approvals", response)
-    return f"Your vote counts: {format_status(approvals, response['state'])}.\n{response['html_url']}"
+    return f"Decision recorded: {format_status(approvals, response['state'])}.\n{response['html_url']}"
 
 
 def _post_with_acceptance(portal: PortalClient, path: str, body: dict[str, Any]) -> dict[str, Any]:
@@ -177,12 +182,15 @@ def _prompt_for_acceptance(problem: dict[str, Any], body: dict[str, Any]) -> dic
     losses, confirm = problem.get("required", []), problem.get("confirm", "")
     needs_service_name = bool(confirm) and body["confirm"].casefold() != confirm.casefold()
     if not is_interactive():
-        options = [f"--accept {shlex.quote(loss)}" for loss in losses] + [f"--confirm {confirm}"] * needs_service_name
+        options = [f"--accept {shlex.quote(loss)}" for loss in losses]
+        if needs_service_name:
+            options.append(f"--confirm {confirm}")
         raise UsageError(
-            "Nothing was done. Read what it does, then say that you accept it:\n  " + " \\\n  ".join(options)
+            "Confirmation required. Nothing was changed. Review the consequences, then run the command again "
+            "with:\n  " + " \\\n  ".join(options)
         )
     for loss in losses:
-        if prompt(f"This is lost: {loss}\nI accept that. Type yes:") != "yes":
-            raise UsageError("Nothing was done.")
-    confirmation = prompt(f"Type the service name, {confirm}:") if needs_service_name else body["confirm"]
+        if prompt(f"Data loss: {loss}\nType yes to accept:") != "yes":
+            raise UsageError("Cancelled. Nothing was changed.")
+    confirmation = prompt(f"Type the service name ({confirm}) to confirm:") if needs_service_name else body["confirm"]
     return {"accepts": [*body["accepts"], *losses], "confirm": confirmation}

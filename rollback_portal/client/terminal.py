@@ -49,11 +49,14 @@ def format_time(timestamp: str | None, *, seconds: bool = False) -> str:
 
 
 def format_age(timestamp: str) -> str:
-    """Format the time since a timestamp in its largest unit."""
-    minutes = int((datetime.now(UTC) - datetime.fromisoformat(timestamp)).total_seconds() // 60)
+    """Format the time since a timestamp in its largest unit: `40s`, `3m`, `2h` or `5 days`."""
+    seconds = max(int((datetime.now(UTC) - datetime.fromisoformat(timestamp)).total_seconds()), 0)
+    if seconds < 60:
+        return f"{seconds}s"
+    minutes, hours = seconds // 60, seconds // 3600
     if minutes < 60:
-        return f"{max(minutes, 0)} min"
-    return f"{minutes // 60} h" if minutes < 48 * 60 else f"{minutes // 1440} days"
+        return f"{minutes}m"
+    return f"{hours}h" if hours < 48 else f"{hours // 24} days"
 
 
 def is_interactive() -> bool:
@@ -61,7 +64,7 @@ def is_interactive() -> bool:
 
 
 def prompt(prompt_text: str) -> str:
-    """Ask a question and return the reply; empty at the end of input."""
+    """Prompt on stderr and return the reply, or an empty string at the end of input."""
     print(f"{sanitise(prompt_text)} ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip()
 
@@ -75,9 +78,9 @@ def choose(noun: str, options: Sequence[Item], format_option: Callable[[Item], s
         raise UsageError(f"{hint}{listing}")
     for number, option in enumerate(options, 1):
         print_message(f"  {number}  {format_option(option)}")
-    while not (reply := prompt(f"Which {noun}? 1 to {len(options)}:")).isdecimal() or not 1 <= int(reply) <= len(
-        options
-    ):
+    while True:
+        reply = prompt(f"Select {noun} (1-{len(options)}):")
         if not reply:
-            raise UsageError(f"Nothing was done. {hint}")
-    return options[int(reply) - 1]
+            raise UsageError(f"Cancelled. Nothing was changed. {hint}")
+        if reply.isdecimal() and 1 <= int(reply) <= len(options):
+            return options[int(reply) - 1]

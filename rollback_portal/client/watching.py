@@ -39,7 +39,7 @@ def watch(portal: PortalClient, args: Namespace) -> bool:
         if isinstance(update, UnavailableError):
             screen.show([], [f"Reconnecting: {update}", *target.format_status_lines()])
             continue
-        target.refresh(update is not None)
+        target.refresh(has_new_event=update is not None)
         screen.show([update] if update else [], target.format_status_lines())
         if target.is_finished:
             break
@@ -64,7 +64,7 @@ class WatchTarget:
         else:
             self.incident = lookup.resolve_incident(portal, reference)
         self._refreshed_at, self._is_stale = 0.0, True
-        self.refresh(True)
+        self.refresh(has_new_event=True)
 
     def refresh(self, has_new_event: bool) -> None:
         """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat."""
@@ -143,9 +143,8 @@ class Screen:
             return
         max_rows = shutil.get_terminal_size().lines - 2
         visible_status = [fit_to_width(sanitise(line).replace("\n", " ")) for line in ["", *status_lines][:max_rows]]
-        erase_sequence = (
-            f"\x1b[{self._status_height}A\x1b[J" if self._status_height else ""
-        )  # cursor up, then clear to the end of the screen
+        # ANSI escapes: move the cursor up over the previous status, then clear to the end of the screen.
+        erase_sequence = f"\x1b[{self._status_height}A\x1b[J" if self._status_height else ""
         self._status_height = len(visible_status)
         self._write([*lines, *visible_status], erase_sequence)
 

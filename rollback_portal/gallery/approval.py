@@ -23,43 +23,49 @@ SWATCHES = [
     "broken",
 ]
 ROLLBACK_STATES = [
-    ("awaiting_approval", "clock runs, nothing sent"),
-    ("queued", "approved; another run holds portal"),
+    ("awaiting_approval", "timer running, nothing sent"),
+    ("queued", "approved; portal is locked by another run"),
     ("running", "step 2 of 7"),
     ("paused", "after step 2, by Priya Nair"),
-    ("needs_operator", "stopped until somebody decides"),
-    ("cancelling", "step 2 finishes, then it stops"),
-    ("cancelled", "1 to 3 applied, 4 to 7 not"),
-    ("succeeded", "all checks passed 14:27"),
-    ("failed", "refused at step 2, nothing unclear"),
-    ("rejected", "by Arun Mehta 14:11:02"),
-    ("expired", "not decided by 15:09"),
+    ("needs_operator", "waiting for an operator"),
+    ("cancelling", "stopping after step 2"),
+    ("cancelled", "steps 1 to 3 applied, 4 to 7 not run"),
+    ("succeeded", "all checks passed at 14:27"),
+    ("failed", "step 2 rejected by the provider"),
+    ("rejected", "by Arun Mehta at 14:11:02"),
+    ("expired", "no decision by 15:09"),
 ]
 STEP_STATES = [
-    ("pending", "not begun; nothing sent"),
-    ("running", "request is on its way"),
-    ("verifying", "accepted; proving that it took effect"),
-    ("succeeded", "effect seen, not only promised"),
-    ("failed", "refused or disproved; run stops here"),
-    ("skipped", "left out, with approval and reason"),
-    ("unknown", "sent, but the outcome cannot be told"),
+    ("pending", "not started; nothing sent"),
+    ("running", "request in progress"),
+    ("verifying", "accepted; verifying the change"),
+    ("succeeded", "change verified"),
+    ("failed", "request rejected or verification failed; run stopped"),
+    ("skipped", "skipped with approval and a reason"),
+    ("unknown", "request sent; outcome unknown"),
 ]
 IMPACT_CELLS = build_rows(
     "icon label fact text tone",
-    ("users", "Reaches", "All 63 agencies", "100 % of traffic, 3 addresses"),
-    ("triangle-alert", "Lost", "38 share links stop opening", "made since 13:58:20; can be sent again", "person"),
-    ("database", "Database", "No writes lost", "v2.30.4 fits migration 0042"),
+    ("users", "Impact", "All 63 agencies", "100% of traffic, 3 domains"),
+    (
+        "triangle-alert",
+        "Data loss",
+        "38 share links will stop working",
+        "created since 13:58:20; can be resent",
+        "person",
+    ),
+    ("database", "Database", "No writes lost", "v2.30.4 is compatible with migration 0042"),
 )
 FINDINGS = build_rows(
     "state fact text url link",
     ("stop", "Step 4 would delete every key.", "Line 33: the prefix * matches 48,210 keys today.", "#", "Use share:*"),
-    ("warn", "Close to the 30 min target.", "All waits together are 28 min if every step takes its longest."),
-    ("ok", "14 other rules hold"),
+    ("warn", "Close to the 30-minute target.", "Step timeouts add up to 28 minutes."),
+    ("ok", "14 other checks passed"),
 )
 DIFF_SUMMARIES = build_rows(
     "icon fact text",
-    ("git-compare", "Step 4 deletes more:", "prefix was share:*, now *"),
-    ("clock", "Step 5 waits longer:", "5 min, was 3 min"),
+    ("git-compare", "Step 4 deletes more keys:", "prefix was share:*, now *"),
+    ("clock", "Step 5 has a longer timeout:", "5m, was 3m"),
 )
 DIFF_LINES = build_rows(
     "sign number text",
@@ -93,8 +99,8 @@ def _build_version_boxes(now: datetime) -> list[dict[str, Any]]:
     return build_rows(
         VERSION_BOX_FIELDS,
         (
-            "From, live 13 min",
-            "34.2 % of links fail",
+            "Current, live for 13m",
+            "34.2% error rate",
             "v2.31.0",
             "9c41e7d",
             "Tom Okafor",
@@ -104,14 +110,14 @@ def _build_version_boxes(now: datetime) -> list[dict[str, Any]]:
             "broken",
         ),
         (
-            "To, back to",
+            "Rollback target",
             "4 days in production",
             "v2.30.4",
             "4be02aa",
             "Lena Fischer",
             target_live_at,
             "dpl_4Hc9nWbK",
-            "answers, checked 3 min ago",
+            "reachable, checked 3m ago",
         ),
     )
 
@@ -121,8 +127,8 @@ def build_votes(now: datetime) -> list[dict[str, Any]]:
     return build_rows(
         "state name role at note line ask_url because",
         ("approved", "Josh Whitlam", "Client Success Lead", now - timedelta(seconds=60)),
-        ("waiting", "Mia Castellano", "Founder", None, "", "paged, not opened yet", "#"),
-        ("waiting_for_you", "You, for Mia Castellano", "Founder, on leave until 24 Aug"),
+        ("waiting", "Mia Castellano", "Founder", None, "", "paged, not yet opened", "#"),
+        ("waiting_for_you", "You, on behalf of Mia Castellano", "Founder, on leave until 24 Aug"),
         ("rejected", "Arun Mehta", "Security Specialist", now, "The old version has the token leak. Use the hotfix."),
-        ("cannot", "Tom Okafor", "Technical Lead", None, "", "", "", "Asked for it, cannot vote"),
+        ("cannot", "Tom Okafor", "Technical Lead", None, "", "", "", "Requester, cannot approve"),
     )

@@ -24,13 +24,13 @@ ROLES = [("founder", "Founder"), ("lead", "Technical Lead")]
 class SampleForm(forms.Form):
     """One field of each kind, including one with a validation error."""
 
-    reason = forms.CharField(label="Reason", help_text="Shown in the record, not to agencies.")
-    gives_up = forms.CharField(label="Gives up after")
+    reason = forms.CharField(label="Reason", help_text="Recorded in the audit log. Not visible to agencies.")
+    gives_up = forms.CharField(label="Timeout")
     provider = forms.ChoiceField(label="Provider", choices=[("vercel", "Vercel"), ("upstash", "Upstash")])
-    where = PickerField(label="Where", required=False, empty="Everywhere")
+    where = PickerField(label="Environment", required=False, empty="All environments")
     note = forms.CharField(label="Note", widget=forms.Textarea(attrs={"rows": 2}), required=False)
     roles = forms.MultipleChoiceField(choices=ROLES, widget=forms.CheckboxSelectMultiple, required=False)
-    accept = forms.BooleanField(label="I accept that 38 share links stop opening.", required=False)
+    accept = forms.BooleanField(label="I accept that 38 share links will stop working.", required=False)
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -41,7 +41,7 @@ class SampleForm(forms.Form):
 
     def clean_gives_up(self) -> str:
         """Always fail, to show what a field error looks like."""
-        raise forms.ValidationError("Give at least 5 s.")
+        raise forms.ValidationError("Enter at least 5 seconds.")
 
 
 @login_not_required
@@ -67,7 +67,7 @@ def build_sample_context(now: datetime) -> dict[str, Any]:
         "overdue_healthy_at": now + timedelta(minutes=55),
         "requested_at": now - timedelta(minutes=5),
         "due_at": now + timedelta(seconds=168),
-        "form": SampleForm({"reason": "Agencies cannot open links", "gives_up": "0 s", "provider": "vercel"}),
+        "form": SampleForm({"reason": "Agencies cannot open links", "gives_up": "0s", "provider": "vercel"}),
         **run.build_context(now),
         **approval.build_context(now),
     }

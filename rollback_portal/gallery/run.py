@@ -13,8 +13,8 @@ PENDING_STEPS = build_rows(
     "position title line usual limit state",
     (4, "Clear 1,284 cached share links", "Upstash · cannot be undone", 20, 120, "pending"),
     (5, "Run 5 smoke checks", "Projects, milestones, playback, share links", 70, 300, "pending"),
-    (6, "Watch errors and speed", "Below 1 % and 300 ms for 10 min", 600, 1200, "pending"),
-    (7, "Tell agencies and the team", "Resend, Slack, PagerDuty", 15, 120, "pending"),
+    (6, "Monitor error rate and latency", "Below 1% and 300 ms for 10m", 600, 1200, "pending"),
+    (7, "Notify agencies and the team", "Resend, Slack, PagerDuty", 15, 120, "pending"),
 )
 
 
@@ -35,21 +35,21 @@ def build_context(now: datetime) -> dict[str, Any]:
         "bar_start": _seconds_before(now, 1140),
         "cancel_points": build_rows(
             "state text",
-            ("succeeded", "Stays: flags off, v2.30.4 on 2 of 3 addresses"),
-            ("pending", "Not done: steps 3 to 7"),
-            ("unknown", "Open: api address, for 2 min 29 s"),
+            ("succeeded", "Applied: flags off, v2.30.4 on 2 of 3 domains"),
+            ("pending", "Not run: steps 3 to 7"),
+            ("unknown", "Pending: api domain, for 2m 29s"),
         ),
         "failed_indicators": build_rows(
             INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
-            ("Accepted", "cannot_tell", "no answer"),
+            ("Accepted", "cannot_tell", "no response"),
             ("Serving", "disproved", "still v2.31.0"),
         ),
         "pending_indicators": build_rows(
             INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
-            ("Accepted", "under_way", "asking"),
-            ("Serving", "not_yet", "not yet"),
+            ("Accepted", "under_way", "waiting"),
+            ("Serving", "not_yet", "pending"),
         ),
     }
 
@@ -64,7 +64,8 @@ def build_readings(now: datetime, peak_only: bool = False) -> list[tuple[datetim
 
 
 def _get_error_rate(index: int, peak_only: bool) -> float:
-    minutes = index / 6
+    """Return the sample error rate at reading `index`: a baseline, a climb to 34% and then a partial recovery."""
+    minutes = index / 6  # one reading every ten seconds
     if minutes > 18.2 and not peak_only:
         return max(11.4, 34 - (minutes - 18.2) * 9)
     if minutes > 7.5:
@@ -85,8 +86,8 @@ def build_chart_events(now: datetime) -> list[dict[str, Any]]:
 def _build_succeeded_step() -> dict[str, Any]:
     return {
         "position": 1,
-        "title": "Stop new releases, turn off 2 flags",
-        "line": "LaunchDarkly · attempt 2; the first was not sent",
+        "title": "Block new releases and turn off 2 flags",
+        "line": "LaunchDarkly · attempt 2; attempt 1 was not sent",
         "state": "succeeded",
         "used": 7,
         "usual": 6,
@@ -101,35 +102,35 @@ def _build_verifying_step(now: datetime) -> dict[str, Any]:
     sent_at = _seconds_before(now, 151)
     return {
         "position": 2,
-        "title": "Put v2.30.4 back on 3 addresses",
+        "title": "Roll back to v2.30.4 on 3 domains",
         "line": "Vercel · attempt 1 of 5",
         "state": "verifying",
         "usual": 125,
         "limit": 300,
         "since": sent_at,
         "open": True,
-        "gives_up": "Gives up in 2 min 29 s and asks you. Nothing is sent twice.",
+        "gives_up": "Times out in 2m 29s, then waits for your decision. The request is not resent.",
         "url": "#",
         "link": "Open in Vercel",
         "lamps": build_rows(
             INDICATOR_FIELDS,
             ("Requested", "lit", "sent 14:12:17"),
-            ("Accepted", "lit", "Vercel said yes 14:12:18"),
-            ("Serving", "under_way", "2 of 3 addresses so far"),
+            ("Accepted", "lit", "accepted by Vercel 14:12:18"),
+            ("Serving", "under_way", "2 of 3 domains"),
         ),
         "proofs": build_rows(
             "state fact text",
             ("passed", "portal.motion-mavericks.example", "v2.30.4 since 14:13:52"),
             ("passed", "share.motion-mavericks.example", "v2.30.4 since 14:14:31"),
-            ("running", "api.motion-mavericks.example", "still v2.31.0, asked 3 s ago"),
+            ("running", "api.motion-mavericks.example", "still v2.31.0, checked 3s ago"),
         ),
         "log": build_rows(
             "number at text direction",
             (41, sent_at, "POST /v1/projects/prj_portal/rollback/dpl_4Hc9nWbK", "sent"),
-            (42, _seconds_before(now, 150), "201 accepted, empty answer", "answered"),
-            (43, _seconds_before(now, 56), "portal address answers v2.30.4"),
-            (44, _seconds_before(now, 17), "share address answers v2.30.4"),
-            (45, _seconds_before(now, 3), "api address answers v2.31.0, ask again in 5 s"),
+            (42, _seconds_before(now, 150), "201 accepted, empty response", "answered"),
+            (43, _seconds_before(now, 56), "portal domain is serving v2.30.4"),
+            (44, _seconds_before(now, 17), "share domain is serving v2.30.4"),
+            (45, _seconds_before(now, 3), "api domain is serving v2.31.0, next check in 5s"),
         ),
     }
 
@@ -137,7 +138,7 @@ def _build_verifying_step(now: datetime) -> dict[str, Any]:
 def _build_row_count_step() -> dict[str, Any]:
     return {
         "position": 3,
-        "title": "No rows are missing",
+        "title": "Check for missing rows",
         "line": "SQL · Count rows · tables projects, share_links",
         "state": "pending",
         "usual": 5,
@@ -155,14 +156,14 @@ def build_timeline(now: datetime) -> list[dict[str, Any]]:
     """Return timeline entries, newest first."""
     entries = build_rows(
         "ago text icon actor note state of",
-        (17, "Share address serves v2.30.4, 2 of 3", "", "", "", "verifying", "step"),
+        (17, "Share domain is serving v2.30.4 (2 of 3)", "", "", "", "verifying", "step"),
         (150, "Vercel accepted the rollback", "arrow-right"),
-        (153, "2 flags are off, at the second attempt; the first was never sent", "", "", "", "succeeded", "step"),
-        (162, "approved for the Founder, 2 of 2. Started.", "thumbs-up", "You"),
-        (257, "approved:", "thumbs-up", "Josh Whitlam", "Agencies are calling. Please go back."),
-        (336, "asked to go back to v2.30.4", "undo-2", "Tom Okafor"),
+        (153, "2 flags turned off on attempt 2; attempt 1 was not sent", "", "", "", "succeeded", "step"),
+        (162, "approved on behalf of the Founder (2 of 2). Rollback started.", "thumbs-up", "You"),
+        (257, "approved:", "thumbs-up", "Josh Whitlam", "Agencies are calling. Please roll back."),
+        (336, "proposed a rollback to v2.30.4", "undo-2", "Tom Okafor"),
         (528, "declared P1", "flag", "You"),
-        (638, "Share link errors above 1 % for 2 min", "activity"),
+        (638, "Share link error rate above 1% for 2m", "activity"),
         (988, "v2.31.0 went live", "rocket"),
     )
     return [

@@ -22,7 +22,7 @@ def ensure_database_binaries(database_dir: Path, user: DatabaseUser) -> Path:
 
     Raises LauncherError if they are missing and cannot be downloaded.
     """
-    alternative = " Or give servers of your own: DATABASE_URL and REDIS_URL."
+    alternative = " Alternatively, set DATABASE_URL and REDIS_URL to use your own servers."
     return (
         ensure_installed(RUNTIME_LOCK, "Postgres and Valkey", user, database_dir / "programs", alternative=alternative)
         / "bin"
@@ -69,15 +69,15 @@ def ensure_installed(
     prefix.parent.mkdir(exist_ok=True)
     prefix.parent.chmod(0o755)  # under root, the databases run as another user
     with (
-        timed_step(f"Fetching {description} from conda-forge"),
+        timed_step(f"Downloading {description} from conda-forge"),
         tempfile.TemporaryDirectory(dir=prefix.parent) as temp_dir,
     ):
         staged = Path(temp_dir) / prefix.name
         process = subprocess.run([*INSTALL_COMMAND, lock, staged, prefix], cwd=ROOT, capture_output=True, text=True)
         if process.returncode:
             raise LauncherError(
-                f"{description} could not be fetched from conda-forge. Nothing was started. Start again when it can be "
-                f"reached.{alternative}\n{process.stderr.strip()[-600:]}"
+                f"could not download {description} from conda-forge. Nothing was started. Check the "
+                f"connection and try again.{alternative}\n{process.stderr.strip()[-600:]}"
             )
         _move_into_place(staged, prefix)
     return prefix
@@ -114,4 +114,5 @@ def _move_into_place(staged: Path, prefix: Path) -> None:
 
 
 def _get_prefix_name(lock: Path) -> str:
+    """Return an install directory name that changes whenever the lock file does."""
     return f"{lock.stem}-{hashlib.sha256(lock.read_bytes()).hexdigest()[:12]}"

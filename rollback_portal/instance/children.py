@@ -22,8 +22,8 @@ class ChildSpec:
     name: str
     command: tuple[str, ...]
     env: Mapping[str, str]
-    ways_to_end: tuple[signal.Signals, ...] = (SIGTERM, SIGKILL)
-    with_us: signal.Signals = SIGTERM  # sent by the kernel if the supervisor dies
+    stop_signals: tuple[signal.Signals, ...] = (SIGTERM, SIGKILL)
+    parent_death_signal: signal.Signals = SIGTERM  # sent by the kernel if the supervisor dies
     runner: DatabaseUser = field(default_factory=DatabaseUser)
     output: Path | None = None  # None: stdout goes to the log
     sockets: Path | None = None  # recreated if it has been deleted
@@ -42,7 +42,15 @@ def get_shutdown_stage(name: str) -> int:
 
 def build_postgres(command: tuple[str, ...], env: Mapping[str, str], user: DatabaseUser, socket_dir: Path) -> ChildSpec:
     """Specify Postgres. SIGINT is its fast shutdown; SIGQUIT is immediate and requires crash recovery."""
-    return ChildSpec("postgres", command, env, (SIGINT, SIGQUIT, SIGKILL), SIGINT, user, sockets=socket_dir)
+    return ChildSpec(
+        "postgres",
+        command,
+        env,
+        stop_signals=(SIGINT, SIGQUIT, SIGKILL),
+        parent_death_signal=SIGINT,
+        runner=user,
+        sockets=socket_dir,
+    )
 
 
 def build_valkey(command: tuple[str, ...], env: Mapping[str, str], user: DatabaseUser, socket_dir: Path) -> ChildSpec:
@@ -97,7 +105,7 @@ def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
     pool_options = ("--pool", "threads", "--concurrency", str(WORKER_THREADS), "-Q", "rollback,default")
     node_options = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
     command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool_options, *node_options)
-    return ChildSpec(name, command, _without_owner_url(env), with_us=SIGKILL)
+    return ChildSpec(name, command, _without_owner_url(env), parent_death_signal=SIGKILL)
 
 
 def _without_owner_url(env: Mapping[str, str]) -> dict[str, str]:

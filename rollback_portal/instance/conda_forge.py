@@ -64,7 +64,7 @@ async def update_lock(lock: Path) -> None:
                 [CHANNEL], _read_requirements(lock), platforms=platforms, virtual_packages=[oldest_system]
             )
         except SolverError as error:
-            print(f"{lock.name} leaves out {platform}: {error}", file=sys.stderr)
+            print(f"{lock.name}: skipping {platform}: {error}", file=sys.stderr)
             continue
         builds = [(f"{record.subdir}/{record.file_name}", (record.sha256 or b"").hex()) for record in records]
         lines += [f"{platform} {build} {sha256}\n" for build, sha256 in sorted(builds)]
@@ -77,6 +77,7 @@ def _read_requirements(lock: Path) -> list[str]:
 
 
 def _build_repo_record(build: str, sha256: str) -> RepoDataRecord:
+    """Build rattler's record for a lock file entry, whose `build` is `subdir/name-version-variant.conda`."""
     subdir, file_name = build.split("/")
     name, version, variant = file_name.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
     build_number = variant.rpartition("_")[2]

@@ -67,11 +67,12 @@ class DataDir:
             probe.unlink()
         except OSError as error:
             raise LauncherError(
-                f"the data directory {self.root} cannot be written ({error.strerror}). Nothing was started. "
-                "Give another with --data-dir, or make this one yours."
+                f"cannot write to the data directory {self.root} ({error.strerror}). Nothing was started. Fix "
+                "its permissions or choose another with --data-dir."
             ) from None
 
     def _claim(self) -> None:
+        """Create the directory and its marker file. Raises LauncherError if it already holds unrelated files."""
         if not self.root.exists():
             self.root.mkdir(parents=True)
             # Under root the databases run as another user, who needs to traverse the directory but not list it.
@@ -80,11 +81,11 @@ class DataDir:
             return
         if any(entry != self.keys for entry in self.root.iterdir()):  # keys may be copied from another machine first
             raise LauncherError(
-                f"{self.root} is not empty and was not made by this product, so it is left alone. "
-                "Nothing was started. Give a new or an empty folder with --data-dir."
+                f"{self.root} is not empty and is not a Rollback Portal data directory. Nothing was started. "
+                "Specify a new or empty directory with --data-dir."
             )
         (self.root / MARKER_FILE).write_text(
-            "The data of one Rollback Portal. Copy or delete it only while it is stopped.\n"
+            "Rollback Portal data directory. Stop the portal before copying or deleting it.\n"
         )
 
     def delete_contents(self) -> None:
@@ -125,8 +126,8 @@ class DataDir:
     def _build_in_use_error(self) -> DataDirInUseError:
         holder = self.describe_lock_holder()
         return DataDirInUseError(
-            f"the data directory {self.root} is in use by {holder}. Nothing was started. Stop that first, "
-            "or give this one a directory and a port of its own (--data-dir, --port).",
+            f"the data directory {self.root} is in use by {holder}. Nothing was started. Stop that process, "
+            "or use a different --data-dir and --port.",
             holder,
         )
 

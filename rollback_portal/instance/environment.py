@@ -26,7 +26,7 @@ class ListenAddress:
     mode: str
 
     @property
-    def asked_at(self) -> str:
+    def connect_host(self) -> str:
         """The host at which the launcher reaches the web server."""
         return WILDCARD_TO_LOOPBACK.get(self.host, self.host)
 
@@ -69,9 +69,8 @@ def build_valkey_url(socket_dir: Path) -> dict[str, str]:
 
 def build_instance_env(data_dir: DataDir, listen_address: ListenAddress, secrets: Mapping[str, str]) -> dict[str, str]:
     """Return this instance's variables. Secrets, hosts and the base URL set by the caller take precedence."""
-    hosts = {"localhost", "127.0.0.1", "[::1]", listen_address.host} - set(WILDCARD_TO_LOOPBACK) | _get_local_hostnames(
-        listen_address.host
-    )
+    fixed_hosts = {"localhost", "127.0.0.1", "[::1]", listen_address.host} - set(WILDCARD_TO_LOOPBACK)
+    hosts = fixed_hosts | _get_local_hostnames(listen_address.host)
     defaults = {
         "SECRET_KEY": secrets["SECRET_KEY"],
         "ENCRYPTION_KEYS": secrets["ENCRYPTION_KEYS"],

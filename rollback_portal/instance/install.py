@@ -40,7 +40,7 @@ def main(command: str, arguments: list[str]) -> None:
     except InstallError as error:
         sys.exit(f"bin/{command}: {error}")
     except KeyboardInterrupt:
-        sys.exit("\nInterrupted while installing. The next start installs anew.")
+        sys.exit("\nInstallation interrupted. It will restart on the next run.")
     python = str(VENV_DIR / "bin" / "python")
     called_from = _get_working_directory()
     os.chdir(ROOT)
@@ -107,13 +107,13 @@ def _hold_install_lock() -> Iterator[int]:
     killed the lock is held until pip exits.
     """
     if not os.access(ROOT, os.W_OK):
-        raise InstallError(f"{ROOT} is not writable, so .venv cannot be made in it. Nothing was changed.")
+        raise InstallError(f"cannot create .venv: {ROOT} is not writable. Nothing was changed.")
     directory_fd = os.open(ROOT, os.O_RDONLY)
     try:
         try:
             fcntl.flock(directory_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            print("Another start is installing into .venv; waiting for it …", file=sys.stderr, flush=True)
+            print("Waiting for another process to finish installing into .venv …", file=sys.stderr, flush=True)
             fcntl.flock(directory_fd, fcntl.LOCK_EX)
         yield directory_fd
     finally:
@@ -121,7 +121,7 @@ def _hold_install_lock() -> Iterator[int]:
 
 
 def _create_venv() -> None:
-    print(f"Making .venv with Python {sys.version.split()[0]} …", file=sys.stderr, flush=True)
+    print(f"Creating .venv with Python {sys.version.split()[0]} …", file=sys.stderr, flush=True)
     base_python = getattr(sys, "_base_executable", sys.executable)  # not the one in .venv, which is cleared
     process = subprocess.run(
         [base_python, "-m", "venv", "--clear", str(VENV_DIR)],
@@ -130,8 +130,8 @@ def _create_venv() -> None:
         text=True,
     )
     if process.returncode:
-        last_line = (process.stdout + process.stderr).strip().splitlines()[-1:] or ["no reason was given"]
-        raise InstallError(f"a virtual environment could not be made in {VENV_DIR}: {last_line[0]}")
+        last_line = (process.stdout + process.stderr).strip().splitlines()[-1:] or ["no error output"]
+        raise InstallError(f"could not create a virtual environment in {VENV_DIR}: {last_line[0]}")
 
 
 def _run_pip(lock: str, lock_fd: int) -> None:
@@ -155,7 +155,7 @@ def _run_pip(lock: str, lock_fd: int) -> None:
     if pip.returncode:
         IN_PROGRESS_MARKER.unlink()  # pip has undone its own changes
         raise InstallError(_describe_failure(log_path.read_text(errors="replace"), log_path))
-    print(f"Installed in {time.monotonic() - started_at:.0f} s.", file=sys.stderr, flush=True)
+    print(f"Installed in {time.monotonic() - started_at:.0f}s.", file=sys.stderr, flush=True)
 
 
 def _count_locked_packages(lock: str) -> int:
@@ -168,8 +168,10 @@ def _count_installed_packages() -> int:
 
 def _describe_failure(log: str, path: Path) -> str:
     errors = [line for line in log.splitlines() if line.startswith("ERROR")] or log.strip().splitlines()[-3:]
-    summary = " ".join(errors)[:600] or "pip gave no reason"
-    return f"the packages could not be installed; all pip said is in {path}. The next start tries again.\n{summary}"
+    summary = " ".join(errors)[:600] or "pip produced no error output"
+    return (
+        f"package installation failed and will be retried on the next run. See {path} for the full pip log.\n{summary}"
+    )
 
 
 def _build_clean_env() -> dict[str, str]:
@@ -186,7 +188,7 @@ class Progress:
         self._total, self._now = total, now
         self._started_at = self._printed_at = now()
         self._initial_count = _count_installed_packages()
-        print(f"Installing what is missing into .venv ({total} packages) …", file=sys.stderr, flush=True)
+        print(f"Installing dependencies into .venv ({total} packages) …", file=sys.stderr, flush=True)
 
     def show(self, log: str, installed_count: int) -> None:
         """Print the progress, derived from pip's output and the number of packages in .venv."""
@@ -202,7 +204,7 @@ class Progress:
             self._print_status(f"fetching {len(packages)} of {total} ({Path(packages[-1]).name})")
 
     def _print_status(self, status: str) -> None:
-        line = f"  {status}, {self._now() - self._started_at:.0f} s"
+        line = f"  {status}, {self._now() - self._started_at:.0f}s"
         if sys.stderr.isatty():
             print(f"\r\033[K{line}", end="", file=sys.stderr, flush=True)
         elif self._now() - self._printed_at >= PROGRESS_INTERVAL_SECONDS:

@@ -23,15 +23,15 @@ def load_or_create(path: Path, *, databases: Path) -> dict[str, str]:
     if not path.exists():
         if (databases / "postgres").exists():
             raise LauncherError(
-                f"{path} is missing, but the database it belongs to is there. Nothing was started. "
-                "Put the file back from your copy: without it the stored credentials cannot be read."
+                f"{path} is missing, but its database exists. Nothing was started. Restore the file from a "
+                "backup: stored credentials cannot be decrypted without it."
             )
         _write_secrets(path, {name: generate() for name, generate in SECRET_GENERATORS.items()})
     lines = path.read_text().splitlines()
     stored_secrets = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
     if missing := [name for name in SECRET_GENERATORS if not stored_secrets.get(name)]:
         raise LauncherError(
-            f"{path} lacks {', '.join(missing)}. Nothing was started. Put the file back from your copy."
+            f"{path} is missing {', '.join(missing)}. Nothing was started. Restore the file from a backup."
         )
     return stored_secrets
 
@@ -46,7 +46,9 @@ def _write_secrets(path: Path, values: dict[str, str]) -> None:
     temp_path = path.with_name(path.name + ".new")
     temp_path.unlink(missing_ok=True)
     with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-        file.write("# Made at the first start. Keep a copy: stored credentials cannot be read without it.\n")
+        file.write(
+            "# Generated on first start. Back up this file: stored credentials cannot be decrypted without it.\n"
+        )
         file.writelines(f"{name}={value}\n" for name, value in values.items())
         file.flush()
         os.fsync(file.fileno())

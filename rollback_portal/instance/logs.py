@@ -40,7 +40,7 @@ class LogFile:
 
     def tail(self) -> str:
         """Return the last lines since the latest start."""
-        return "\n".join(f"  {line}" for line in self._read_lines()[-TAIL_LINES:]) or "  (it said nothing)"
+        return "\n".join(f"  {line}" for line in self._read_lines()[-TAIL_LINES:]) or "  (no output)"
 
     def get_command_error(self) -> str:
         """Return the message if the log ends with a CommandError, otherwise an empty string."""

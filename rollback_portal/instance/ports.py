@@ -15,18 +15,20 @@ def require_free(host: str, port: int) -> None:
     try:
         addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except OSError:
-        raise LauncherError(f"{host} is not an address of this machine. Nothing was started; see --host.") from None
+        raise LauncherError(f"could not resolve host {host}. Nothing was started. Check --host.") from None
     family, socket_type, _, _, address = addresses[0]
     with socket.socket(family, socket_type) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind(address)
         except PermissionError:
-            raise LauncherError(f"port {port} is only for root. Nothing was started; choose one with --port.") from None
-        except OSError as error:
-            reason = "is taken by another program" if error.errno == errno.EADDRINUSE else "cannot be had"
             raise LauncherError(
-                f"port {port} on {host} {reason}. Nothing was started; choose another with --port."
+                f"port {port} requires root privileges. Nothing was started. Choose another with --port."
+            ) from None
+        except OSError as error:
+            reason = "is already in use" if error.errno == errno.EADDRINUSE else "is unavailable"
+            raise LauncherError(
+                f"port {port} on {host} {reason}. Nothing was started. Choose another with --port."
             ) from None
 
 
@@ -46,7 +48,9 @@ def choose_simulator_port(port_file: Path, web_port: int) -> int:
         (port for port in candidates if all(_is_free(port + offset) for offset in range(SIMULATOR_PORT_COUNT))), None
     )
     if base_port is None:
-        raise LauncherError(f"no room for the simulators between ports {MIN_PORT} and {MAX_PORT}. Nothing was started.")
+        raise LauncherError(
+            f"no free port range for the simulators between {MIN_PORT} and {MAX_PORT}. Nothing was started."
+        )
     port_file.write_text(f"{base_port}\n")
     return base_port
 

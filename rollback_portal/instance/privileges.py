@@ -42,8 +42,8 @@ class DatabaseUser:
             )
         except (OSError, subprocess.SubprocessError) as error:
             raise LauncherError(
-                f"root may not change its user here ({error}), and Postgres does not run as root. "
-                "Nothing was started. Start as an ordinary user, or give DATABASE_URL and REDIS_URL."
+                f"could not switch from root to an unprivileged user ({error}), and PostgreSQL cannot run as "
+                "root. Nothing was started. Run as a regular user, or set DATABASE_URL and REDIS_URL."
             ) from None
         return process.returncode == 0
 
@@ -58,7 +58,7 @@ def get_database_user(databases: Path) -> DatabaseUser:
     try:
         nobody = pwd.getpwnam("nobody")
     except KeyError:
-        return DatabaseUser(65534, 65534)
+        return DatabaseUser(uid=65534, gid=65534)  # the conventional IDs of `nobody`
     return DatabaseUser(nobody.pw_uid, nobody.pw_gid)
 
 
@@ -74,8 +74,8 @@ def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
         if user.can_reach(databases.resolve()):
             return databases.resolve()
         raise LauncherError(
-            f"the database's user can no longer pass through to {databases.resolve()}. Nothing was started. "
-            "Let others pass through the folders above it (chmod a+x), or move the data directory elsewhere."
+            f"the database user can no longer access {databases.resolve()}. Nothing was started. Make its "
+            "parent directories traversable (chmod a+x), or move the data directory."
         )
     if user.can_reach(databases.parent):
         databases.mkdir()
@@ -89,9 +89,8 @@ def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
         )
     except OSError:
         raise LauncherError(
-            f"the database's user cannot pass through to {databases}, "
-            f"and nothing can be kept in {EXTERNAL_DATABASES_ROOT}. "
-            "Nothing was started. Give a --data-dir outside of private folders."
+            f"the database user cannot access {databases}, and {EXTERNAL_DATABASES_ROOT} is not writable. "
+            "Nothing was started. Choose a --data-dir outside private directories."
         ) from None
     external_dir.chmod(0o711)
     databases.symlink_to(external_dir)
@@ -102,16 +101,15 @@ def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
 def _claim_symlink_target(databases: Path) -> None:
     """Record this symlink as the owner of its target. Raises LauncherError if it is dangling or a copy."""
     if not databases.exists():
-        problem = f"it leads to {databases.readlink()}, which is not here"
+        problem = f"points to {databases.readlink()}, which does not exist"
     elif is_copied_link(databases):
-        problem = f"it leads to those of {Path((databases / BACKLINK_FILE).read_text()).parent}"
+        problem = f"points to the databases of {Path((databases / BACKLINK_FILE).read_text()).parent}"
     else:
         (databases / BACKLINK_FILE).write_text(str(databases))
         return
     raise LauncherError(
-        f"{databases.parent} has no databases of its own: {problem}. Nothing was started. If it is a copy, "
-        "make it again "
-        f"with cp -aL, which follows links. To begin with an empty database, delete {databases}."
+        f"the symlink {databases} {problem}. Nothing was started. If this data directory is a copy, copy it "
+        f"again with cp -aL to follow symlinks. To start with an empty database, delete {databases}."
     )
 
 

@@ -79,6 +79,7 @@ def build_parent_death_hook(death_signal: signal.Signals) -> Callable[[], None] 
 
 def write_pid_file(run_dir: Path, name: str, pid: int, stop_signals: Iterable[signal.Signals]) -> None:
     """Record `pid` as our child, with the signals that stop it, gentlest first."""
+    # The key names are a stored format: PID files written by older versions must stay readable.
     process_info = {
         "pid": pid,
         "birth": get_start_token(pid),
@@ -104,18 +105,17 @@ def kill_orphans(run_dir: Path) -> list[str]:
         with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
             process_info = json.loads(pid_file.read_text())
             is_ours = ownership.was_written_here(run_dir, process_info.get("written_in"))
-            if is_ours and process_info["birth"] and get_start_token(process_info["pid"]) == process_info["birth"]:
-                _kill_with_escalation(
-                    process_info["pid"],
-                    process_info["birth"],
-                    [signal.Signals(stop_signal) for stop_signal in process_info["ways_to_end"]],
-                )
+            pid, start_token = process_info["pid"], process_info["birth"]
+            if is_ours and start_token and get_start_token(pid) == start_token:
+                stop_signals = [signal.Signals(signum) for signum in process_info["ways_to_end"]]
+                _kill_with_escalation(pid, start_token, stop_signals)
                 killed_names.append(pid_file.stem)
         pid_file.unlink(missing_ok=True)
     return killed_names
 
 
 def _kill_with_escalation(pid: int, start_token: str, stop_signals: list[signal.Signals]) -> None:
+    """Send each signal in turn, with a grace period after each, until the process exits."""
     for stop_signal in stop_signals:
         send_signal(pid, stop_signal)
         deadline = time.monotonic() + GRACE_SECONDS
@@ -129,9 +129,8 @@ def kill_by_working_directory(directory: Path) -> None:
     """Kill every process whose working directory is `directory`. Does nothing except on Linux."""
     for cwd_link in Path("/proc").glob("[0-9]*/cwd") if IS_LINUX else ():
         with contextlib.suppress(OSError):
-            if cwd_link.readlink() == directory.resolve() and (
-                start_token := get_start_token(pid := int(cwd_link.parent.name))
-            ):
+            pid = int(cwd_link.parent.name)
+            if cwd_link.readlink() == directory.resolve() and (start_token := get_start_token(pid)):
                 _kill_with_escalation(pid, start_token, [signal.SIGQUIT, signal.SIGKILL])
 
 

@@ -20,11 +20,12 @@ def describe_status(listen_address: ListenAddress) -> str:
         checks = json.loads(body)
         return ", ".join(f"{name}: {value}" for name, value in checks.items())
     except (ValueError, AttributeError):
-        return f"it answers {status}" if status else "it does not answer"
+        return f"returned {status}" if status else "no response"
 
 
 def _get_readyz(listen_address: ListenAddress) -> tuple[int, bytes]:
-    connection = http.client.HTTPConnection(listen_address.asked_at, listen_address.port, timeout=TIMEOUT_SECONDS)
+    """Return the status and body of `/readyz`. The status is 0 if the server is unreachable."""
+    connection = http.client.HTTPConnection(listen_address.connect_host, listen_address.port, timeout=TIMEOUT_SECONDS)
     try:
         connection.request("GET", "/readyz", headers={"Host": f"localhost:{listen_address.port}"})
         response = connection.getresponse()

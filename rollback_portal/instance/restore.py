@@ -33,7 +33,7 @@ def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
                 if name in archive.getnames():
                     _write_private_file(data_dir.root / relative_path, _read_member(archive, name))
     except (OSError, tarfile.TarError, KeyError, ValueError) as error:
-        raise LauncherError(f"{path} is no backup that can be read ({error}). Nothing was restored.") from None
+        raise LauncherError(f"could not read the backup {path} ({error}). Nothing was restored.") from None
 
 
 def run_trial_restore(arguments: Sequence[str], run: CommandRunner) -> int:
@@ -79,5 +79,5 @@ def _write_private_file(path: Path, content: bytes) -> None:
 def _get_backup_path(arguments: Sequence[str]) -> Path:
     file_name = next((argument for argument in arguments[1:] if not argument.startswith("-")), "")
     if not file_name:
-        raise LauncherError("say which backup to restore: restore FILE.")
+        raise LauncherError("a backup file is required: restore FILE.")
     return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / Path(file_name).expanduser()).resolve()

@@ -27,14 +27,13 @@ def require_mode(data_dir: DataDir, expected_mode: str) -> None:
         return
     if actual_mode == DEMO:
         raise LauncherError(
-            f"{data_dir.root} holds a demonstration: whoever has seen its sign-in page could open what you add. "
-            "Nothing "
-            "was started or changed. Give the product a folder of its own with --data-dir, or go on with the "
-            f"demonstration: {format_command('demo')} --data-dir '{data_dir.root}'. If people work in it already, "
-            "first run "
-            f"{format_command('portal retire-demo')} --data-dir '{data_dir.root}'."
+            f"{data_dir.root} contains a demo with public sign-in credentials, which would expose any real "
+            "data. Nothing was started or changed. Choose another directory with --data-dir, or resume the "
+            f"demo with {format_command('demo')} --data-dir '{data_dir.root}'. If your team already uses this "
+            f"demo for real work, first run {format_command('portal retire-demo')} --data-dir "
+            f"'{data_dir.root}'."
         )
     raise LauncherError(
-        f"{data_dir.root} holds an installation, which a demonstration would open to everybody. Nothing was started or "
-        "changed. Give the demonstration a folder of its own with --data-dir."
+        f"{data_dir.root} contains a regular installation, which the demo's public credentials would expose. "
+        "Nothing was started or changed. Choose another directory for the demo with --data-dir."
     )

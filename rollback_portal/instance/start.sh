@@ -29,9 +29,9 @@ for candidate in ${PYTHON:-} $system_pythons python3.11 python3.12 python3.13 py
 done
 
 if [ -n "$python_without_venv" ]; then
-    echo "bin/$command: $python_without_venv cannot make virtual environments here; nothing was changed. On Debian or Ubuntu run \"apt-get install python3-venv\" as root, then start again." >&2
+    echo "bin/$command: $python_without_venv cannot create virtual environments. Nothing was changed. On Debian or Ubuntu, run \"apt-get install python3-venv\" as root and try again." >&2
 else
-    python_version=$(python3 --version 2>/dev/null) || python_version="no python3 at all"
-    echo "bin/$command needs Python 3.11 or newer and found ${python_version:-no python3 at all}; nothing was changed. Install Python 3.11 (or set PYTHON to its path), then start again." >&2
+    python_version=$(python3 --version 2>/dev/null) || python_version="none"
+    echo "bin/$command requires Python 3.11 or newer (found: ${python_version:-none}). Nothing was changed. Install Python 3.11 or set PYTHON to its path, then try again." >&2
 fi
 exit 1

@@ -65,9 +65,8 @@ class Supervisor:
             # Respect nohup, which sets SIGHUP to be ignored.
             if signum != signal.SIGHUP or signal.getsignal(signum) != signal.SIG_IGN:
                 self._previous_handlers[signum] = signal.signal(signum, self._handle_stop_signal)
-        self._previous_handlers[signal.SIGCHLD] = signal.signal(
-            signal.SIGCHLD, lambda *_: None
-        )  # only to trigger the wakeup fd
+        # The handler does nothing: installing it is what makes SIGCHLD write to the wakeup fd.
+        self._previous_handlers[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, lambda *_: None)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -104,11 +103,11 @@ class Supervisor:
                 stdout=output or log,
                 stderr=log,
                 start_new_session=True,  # only we get Ctrl-C, so we control the stop order
-                preexec_fn=processes.build_parent_death_hook(child.with_us),
+                preexec_fn=processes.build_parent_death_hook(child.parent_death_signal),
                 **child.runner.get_popen_kwargs(),
             )
         supervised.started_at, supervised.restart_at = time.monotonic(), None
-        processes.write_pid_file(self._data_dir.run, child.name, supervised.process.pid, child.ways_to_end)
+        processes.write_pid_file(self._data_dir.run, child.name, supervised.process.pid, child.stop_signals)
 
     @contextlib.contextmanager
     def _open_stdout(self, child: ChildSpec) -> Iterator[int | None]:
@@ -152,7 +151,8 @@ class Supervisor:
             if time.monotonic() > deadline:
                 log_tails = "\n".join(self._children[name].log.tail() for name in required_children)
                 raise LauncherError(
-                    f"{description} did not get ready within {timeout:.0f} s. Everything was stopped.\n{log_tails}"
+                    f"timed out after {timeout:.0f}s waiting for {description}. All processes were "
+                    f"stopped.\n{log_tails}"
                 )
             self._wait_for_signal(0.03)
 
@@ -194,6 +194,7 @@ class Supervisor:
                 supervised.log.rotate()
 
     def _restart_dead_children(self) -> None:
+        """Schedule a restart for each child that has just exited, and restart those whose backoff has elapsed."""
         now = time.monotonic()
         for supervised in self._children.values():
             if supervised.is_alive:
@@ -203,8 +204,7 @@ class Supervisor:
                     supervised.backoff = MIN_BACKOFF_SECONDS
                 supervised.schedule_restart()
                 print_message(
-                    f"{supervised.child.name} {_describe_exit(supervised)}; it is started again. "
-                    f"See {supervised.log.path}"
+                    f"{supervised.child.name} {_describe_exit(supervised)}. Restarting. See {supervised.log.path}"
                 )
             elif supervised.restart_at <= now:
                 self._restart(supervised)
@@ -217,11 +217,11 @@ class Supervisor:
             if supervised.is_alive:  # only the PID file could not be written
                 return
             supervised.schedule_restart()
-            print_message(f"{supervised.child.name} cannot be started now ({error.strerror}); it is tried again.")
+            print_message(f"Could not start {supervised.child.name} ({error.strerror}). Retrying.")
 
     def _format_exit_report(self, supervised: SupervisedChild) -> str:
         summary, log = f"{supervised.child.name} {_describe_exit(supervised)}", supervised.log
-        return f"{summary}. Everything was stopped. The end of {log.path}:\n{log.tail()}"
+        return f"{summary}. All processes were stopped. Last lines of {log.path}:\n{log.tail()}"
 
     # --- stopping ---
 
@@ -233,25 +233,26 @@ class Supervisor:
             lame_duck_seconds = max((member.child.lame_duck_seconds for member in members), default=0.0)
             deadline += lame_duck_seconds
             remaining = deadline - time.monotonic()
-            self._stop_stage(
-                members,
-                min(STAGE_TIMEOUTS_SECONDS[stage] + lame_duck_seconds, remaining)
-                if stage < len(STAGE_TIMEOUTS_SECONDS)
-                else max(remaining, 0.3),
-            )
+            if stage < len(STAGE_TIMEOUTS_SECONDS):
+                timeout = min(STAGE_TIMEOUTS_SECONDS[stage] + lame_duck_seconds, remaining)
+            else:  # the last stage gets the remaining time, but never none at all
+                timeout = max(remaining, 0.3)
+            self._stop_stage(members, timeout)
         for name in self._children:
             processes.delete_pid_file(self._data_dir.run, name)
 
     def _stop_stage(self, members: list[SupervisedChild], timeout: float) -> None:
-        signal_count = max((len(member.child.ways_to_end) for member in members), default=0)
+        """Send each member its stop signals in turn, waiting `timeout` after the first and 1s after the others."""
+        signal_count = max((len(member.child.stop_signals) for member in members), default=0)
         for attempt in range(signal_count):
             for member in members:
-                stop_signal = member.child.ways_to_end[min(attempt, len(member.child.ways_to_end) - 1)]
+                stop_signal = member.child.stop_signals[min(attempt, len(member.child.stop_signals) - 1)]
                 if member.is_alive and member.process:
                     processes.send_signal(member.process.pid, stop_signal)
             self._wait_for_stage_exit(members, timeout if attempt == 0 else 1.0)
 
     def _wait_for_stage_exit(self, members: list[SupervisedChild], timeout: float) -> None:
+        """Wait up to `timeout` seconds for the members to exit. A second stop signal shortens the wait."""
         started_at = time.monotonic()
         while any(member.is_alive for member in members):
             effective_timeout = min(timeout, FORCED_STAGE_TIMEOUT_SECONDS) if self._stop_requests > 1 else timeout
@@ -270,4 +271,4 @@ def _describe_exit(supervised: SupervisedChild) -> str:
     code = supervised.process.returncode if supervised.process else None
     if code is not None and code < 0:
         return f"was killed by {signal.Signals(-code).name}"
-    return f"ended with exit code {code}"
+    return f"exited with code {code}"

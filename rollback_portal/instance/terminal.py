@@ -34,8 +34,8 @@ def translate_resource_errors(data_path: Path) -> Iterator[None]:
         if error.errno not in RESOURCE_ERRNOS:
             raise
         raise LauncherError(
-            f"the machine has no room for this now ({error.strerror}). What was started was stopped, and nothing in "
-            f"{data_path} is lost. Make room, then try again."
+            f"insufficient system resources ({error.strerror}). All processes were stopped, and no data in "
+            f"{data_path} was lost. Free up resources and try again."
         ) from None
 
 
@@ -64,4 +64,4 @@ def timed_step(description: str) -> Iterator[None]:
     except BaseException:
         print_message()
         raise
-    print_message(f" {time.monotonic() - started_at:.1f} s")
+    print_message(f" {time.monotonic() - started_at:.1f}s")

@@ -53,11 +53,11 @@ def build_alert(
         return []
     cleaned_labels = {clean_text(name): clean_text(value) for name, value in labels}
     valid_labels = sorted((name, value) for name, value in cleaned_labels.items() if name and value)[:MAX_LABELS]
-    link = clean_text(url, 500)
+    link = clean_text(url, max_length=500)
     return [
         Alert(
             key=alert_key,
-            title=clean_text(title) or "An alert without a title",
+            title=clean_text(title) or "Untitled alert",
             fires=fires,
             labels=dict(valid_labels),
             url=link if link.startswith(("https://", "http://")) else "",

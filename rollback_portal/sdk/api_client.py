@@ -50,7 +50,7 @@ def quote_path_segment(value: Any, description: str, max_length: int = 64) -> st
     text = str(value or "")
     if not re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{max_length}}}", text) or text in (".", ".."):
         raise ProviderError(
-            f"“{sanitise_text(text)}” cannot be {description}: use letters, digits, “_”, “.” and “-” only."
+            f"“{sanitise_text(text)}” is not valid as {description}. Use only letters, digits, “_”, “.” and “-”."
         )
     return quote(text, safe="")
 
@@ -93,7 +93,7 @@ class ApiClient:
             if isinstance(transient.failure, ProviderError):
                 raise transient.failure
             return transient.failure
-        raise AssertionError("a read ends with an answer or an error")
+        raise AssertionError("unreachable: the retry loop returns or raises")
 
     def mutate(
         self,
@@ -129,9 +129,11 @@ class ApiClient:
         """Build an authenticated request for `path` under the connection's URL, with a JSON `body` or a `form`."""
         base = (access.base_url or base_url or self.default_base_url).rstrip("/")
         if not base:
-            raise NotSentError(f"The connection to {self.get_display_name(access)} has no address. Nothing was sent.")
+            raise NotSentError(f"The {self.get_display_name(access)} connection has no base URL. Nothing was sent.")
         if "?" in base:
-            raise NotSentError(f"The address of {self.get_display_name(access)} may not contain “?”. Nothing was sent.")
+            raise NotSentError(
+                f"The base URL for {self.get_display_name(access)} must not contain “?”. Nothing was sent."
+            )
         params = {name: value for name, value in (query or {}).items() if value not in (None, "")}
         query_string = urlencode(params, quote_via=quote)
         url = f"{base}{path}" + (("&" if "?" in path else "?") + query_string if query_string else "")
@@ -162,14 +164,14 @@ class ApiClient:
         return sanitise_text(redact(text, extract_secrets(access.credentials)))
 
     def build_read_error(self, access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
-        """Return the error for a failed read of `what`: `AccessDeniedError` for a definitive 4xx status."""
+        """Return the error for a failed read of `subject`: `AccessDeniedError` for a definitive 4xx status."""
         denied = response.status in (401, 403)
-        advice = " Check the connection's credentials and rights." if denied else ""
+        advice = " Check the connection's credentials and permissions." if denied else ""
         error_text = self.extract_error_text(access, response)
-        detail = f" It says: “{error_text}”." if error_text else ""
+        detail = f" Response: “{error_text}”." if error_text else ""
         is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
         return (AccessDeniedError if is_permanent else ProviderError)(
-            f"{subject} could not be read: {response.name} answered {response.status}.{detail}{advice}"
+            f"{subject} could not be read: {response.name} returned {response.status}.{detail}{advice}"
         )
 
 
@@ -178,12 +180,13 @@ def require_credential(access: ConnectionConfig, name: str, provider: str) -> st
     value = access.credentials.get(name)
     if not isinstance(value, str) or not value.strip():
         raise NotSentError(
-            f"The connection to {provider} has no “{name}”. Nothing was sent; enter it in the connection."
+            f"The {provider} connection is missing “{name}”. Nothing was sent. Add it in the connection settings."
         )
     return value.strip()
 
 
 def _attempt_read(request: Request, deadline: float, final_statuses: frozenset[int]) -> Response:
+    """Send the request once. Raises `_TransientReadError` for a failure that is worth retrying."""
     remaining = deadline - time.monotonic()
     try:
         response = http_client.send(request, Limits(total_seconds=max(remaining, 0.1)), fresh=False)

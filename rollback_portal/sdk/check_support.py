@@ -40,10 +40,8 @@ def always_returns_check_result(examine: Callable[..., CheckResult]) -> Callable
         except ProviderError as error:
             return unknown_result(str(error))
         except Exception as error:
-            logger.exception("%s: the check %s failed in our own code", provider.slug, call.action)
-            return unknown_result(
-                f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__})."
-            )
+            logger.exception("%s: internal error in check %s", provider.slug, call.action)
+            return unknown_result(f"Could not process the response from {provider.name} ({type(error).__name__}).")
 
     return wrapper
 
@@ -78,21 +76,28 @@ def evaluate_measurement(
     """
     requested_seconds = float(parameters["window_minutes"]) * 60
     actual_seconds = window_seconds if window_seconds is not None else requested_seconds
-    window_text = f"over {actual_seconds / 60:g} min"
+    window_text = f"over {actual_seconds / 60:g}m"
     if value is None:
-        return unknown_result(f"{check.title}: the source has no data {window_text}.")
+        return unknown_result(f"{check.title}: no data {window_text}.")
     thresholds = [("below", parameters.get("below")), ("above", parameters.get("above"))]
     expectation = " and ".join(
-        f"{direction} {threshold:g} {check.unit}".rstrip()
+        f"{direction} {_format_quantity(f'{threshold:g}', check.unit)}"
         for direction, threshold in thresholds
         if threshold is not None
     )
     holds = _is_within_thresholds(value, parameters.get("below"), parameters.get("above"))
-    samples_text = "" if samples is None else f", from {samples} samples"
-    message = f"{check.title}: {value:.4g} {check.unit} {window_text}{samples_text}; wanted {expectation}."
+    samples_text = "" if samples is None else f" ({samples} samples)"
+    value_text = _format_quantity(f"{value:.4g}", check.unit)
+    message = f"{check.title}: {value_text} {window_text}{samples_text}; expected {expectation}."
+    readings = (("done" if holds else "failed", message),)
     return CheckResult(
-        holds, message, (("done" if holds else "failed", message),), value, actual_seconds, samples=samples, as_of=as_of
+        holds, message, readings, value=value, window_seconds=actual_seconds, samples=samples, as_of=as_of
     )
+
+
+def _format_quantity(number: str, unit: str) -> str:
+    """Join a number and its unit: `33%`, `300 ms`."""
+    return f"{number}%" if unit == "%" else f"{number} {unit}".rstrip()
 
 
 def _is_within_thresholds(value: float, below: float | None, above: float | None) -> bool:

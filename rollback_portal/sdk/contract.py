@@ -205,7 +205,7 @@ class Provider(ABC):
         try:
             action = self.action(call.action)
         except KeyError:
-            return (f"{self.name} has no action “{call.action}”.",)
+            return (f"{self.name} does not support the action “{call.action}”.",)
         return validate_parameters(action.title, action.parameters, call.parameters)
 
     def questions(self, call: ActionCall) -> Sequence[str]:
@@ -217,7 +217,7 @@ class Provider(ABC):
         try:
             check = self.declared_check(call.action)
         except KeyError:
-            return (f"{self.name} has no check “{call.action}”.",)
+            return (f"{self.name} does not support the check “{call.action}”.",)
         errors = validate_parameters(check.title, check.list_parameters(), call.parameters)
         return errors or validate_measurement(self.name, check, call.parameters)
 
@@ -249,7 +249,7 @@ class Provider(ABC):
 
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Run the check named by `call.action`. Read-only and never raises. Providers with `checks` override this."""
-        return CheckResult(None, f"{self.name} has no check “{call.action}”.")
+        return CheckResult(None, f"{self.name} does not support the check “{call.action}”.")
 
     def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Preview a destructive call: what is lost and which backup is taken first. None for other calls.

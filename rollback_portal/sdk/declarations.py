@@ -77,11 +77,11 @@ class Parameter:
     def get_error(self, value: Any) -> str:
         """Return an error message if `value` is invalid for this parameter, otherwise ""."""
         if value is None:
-            return f"“{self.name}” is missing." if self.required else ""
+            return f"“{self.name}” is required." if self.required else ""
         if self.kind in ("text", "choice", "time") and not isinstance(value, str):
-            return f"“{self.name}” must be a text."
+            return f"“{self.name}” must be a string."
         if self.kind in ("text", "choice", "time") and self.required and not value.strip():
-            return f"“{self.name}” is empty."
+            return f"“{self.name}” must not be empty."
         return self._get_type_error(value)
 
     def _get_type_error(self, value: Any) -> str:
@@ -89,7 +89,7 @@ class Parameter:
         if self.kind == "list" and not (
             isinstance(value, list | tuple) and all(isinstance(element, str) for element in value)
         ):
-            return f"“{self.name}” must be a list of texts."
+            return f"“{self.name}” must be a list of strings."
         if self.kind == "number" and (isinstance(value, bool) or not isinstance(value, int | float)):
             return f"“{self.name}” must be a number."
         if self.kind == "yes_no" and not isinstance(value, bool):
@@ -97,7 +97,7 @@ class Parameter:
         if self.kind == "choice" and value and value not in self.choices:
             return f"“{self.name}” must be one of: {', '.join(self.choices)}."
         if self.kind == "time" and value and parse_timestamp(value) is None:
-            return f"“{self.name}” must be a time with its zone, such as 2026-03-01T02:15:00Z."
+            return f"“{self.name}” must be a timestamp with a time zone, such as 2026-03-01T02:15:00Z."
         return ""
 
 
@@ -137,7 +137,7 @@ class Action:
     reversibility: Reversibility = Reversibility.BY_HAND  # AUTOMATIC if and only if `inverse` is set
     interruptible: bool = True  # False: runs to completion once sent, and cancellation waits for it
     call_seconds: float = 0.0  # time limit for one call, if longer than the default
-    keeps_copy: bool = False  # takes a backup, identified by comparison with `AttemptContext.before`
+    keeps_copy: bool = False  # takes a backup, identified by comparison with the attempt's `baseline_readings`
     when_cancelled: str = ""  # describes the effect of cancelling a call in progress
     roles: tuple[str, ...] = ()  # roles that offer it; empty means all of the provider's roles
 
@@ -185,29 +185,39 @@ class Check:
 WINDOW_INDEPENDENT_UNITS = frozenset({"%", "ms", "points"})  # values do not grow with the window
 
 METRIC_PARAMETERS = (
-    Parameter("window_minutes", "Window in minutes", kind="number", help="How far back to look."),
-    Parameter("below", "Must be below", kind="number", required=False, help="Holds while the value is below this."),
-    Parameter("above", "Must be above", kind="number", required=False, help="Holds while the value is above this."),
+    Parameter("window_minutes", "Window (minutes)", kind="number", help="Time range to evaluate."),
+    Parameter(
+        "below",
+        "Upper threshold",
+        kind="number",
+        required=False,
+        help="The check passes if the value is below this threshold.",
+    ),
+    Parameter(
+        "above",
+        "Lower threshold",
+        kind="number",
+        required=False,
+        help="The check passes if the value is above this threshold.",
+    ),
 )
 
 ROW_COUNT_PARAMETERS = (
     Parameter(
         "may_lose",
-        "Rows that may be missing",
+        "Maximum missing rows",
         kind="number",
         required=False,
-        help="Of each count, compared with the one before the run's first change. 0 where it is left out.",
+        help="Per count, compared with the baseline taken before the run's first change. Defaults to 0.",
     ),
-    Parameter(
-        "may_gain", "Rows that may be new", kind="number", required=False, help="Any number where it is left out."
-    ),
+    Parameter("may_gain", "Maximum new rows", kind="number", required=False, help="Leave empty for no limit."),
 )
 
 
 def validate_parameters(title: str, parameters: Sequence[Parameter], values: Mapping[str, Any]) -> list[str]:
     """Return an error message for each value that is unknown, missing or of the wrong type."""
     declared = {parameter.name: parameter for parameter in parameters}
-    errors = [f"{title} has no parameter “{name}”." for name in values if name not in declared]
+    errors = [f"{title}: unknown parameter “{name}”." for name in values if name not in declared]
     return errors + [
         message for name, parameter in declared.items() if (message := parameter.get_error(values.get(name)))
     ]
@@ -219,14 +229,13 @@ def validate_measurement(provider_name: str, check: Check, values: Mapping[str, 
         return []
     seconds = float(values["window_minutes"]) * 60
     if seconds <= 0:
-        return ["“window_minutes” must be more than 0."]
+        return ["“window_minutes” must be greater than 0."]
     if seconds < check.resolution_seconds:
         resolution_minutes = f"{check.resolution_seconds / 60:g}"
         return [
-            f"{provider_name} tells “{check.title}” only for windows of {resolution_minutes} minutes and more; "
-            f"{seconds / 60:g} minutes "
-            "cannot be read from it. Choose a longer window or another source."
+            f"{provider_name} requires a window of at least {resolution_minutes} minutes for “{check.title}” "
+            f"(got {seconds / 60:g}). Choose a longer window or another source."
         ]
     if values.get("below") is None and values.get("above") is None:
-        return ["Say what the value must be: “below”, “above” or both."]
+        return ["A threshold is required. Set “below”, “above” or both."]
     return []

@@ -108,9 +108,7 @@ class Response:
             return json.loads(self.body)
         except (ValueError, RecursionError):
             content_type = self.headers.get("content-type", "").split(";")[0] or "no content type"
-            raise InvalidResponseError(
-                f"{self.name} answered {self.status} with something that is not JSON ({content_type})."
-            )
+            raise InvalidResponseError(f"{self.name} returned {self.status} with a non-JSON body ({content_type}).")
 
 
 @contextmanager
@@ -173,7 +171,8 @@ def send(
 
 def _perform_request(request: Request, limits: Limits, started_at: float, fresh: bool) -> Response:
     httpx_request = _build_httpx_request(request)
-    response = _get_transport(0 if fresh else 20, request.route.authority).handle_request(httpx_request)
+    keepalive_connections = 0 if fresh else 20
+    response = _get_transport(keepalive_connections, request.route.authority).handle_request(httpx_request)
     try:
         body = _read_body(request, response, limits)
     finally:
@@ -187,8 +186,8 @@ def _build_httpx_request(request: Request) -> httpx.Request:
     for name, value in headers.items():
         if not (name.isascii() and value.isascii() and name.isprintable() and value.isprintable()):
             raise NotSentError(
-                f"The header {name!r} for {request.name} holds characters that cannot be sent (a line "
-                "break?). Nothing was sent. Enter the connection's credentials again."
+                f"The {name!r} header for {request.name} contains invalid characters, such as a line break. "
+                "Nothing was sent. Re-enter the connection's credentials."
             )
     timeouts = {
         "connect": CONNECT_TIMEOUT_SECONDS,
@@ -206,12 +205,13 @@ def _build_httpx_request(request: Request) -> httpx.Request:
             extensions={"timeout": timeouts},
         )
     except (httpx.InvalidURL, ValueError):
-        raise NotSentError(f"The address of {request.name} is not a complete web address. Nothing was sent.")
+        raise NotSentError(f"The URL for {request.name} is invalid. Nothing was sent.")
 
 
 def _read_body(request: Request, response: httpx.Response, limits: Limits) -> bytes:
+    """Read and decompress the body, stopping at `limits.max_bytes` so that a compression bomb is harmless."""
     is_compressed = response.headers.get("content-encoding", "").lower() in ("gzip", "deflate")
-    decompressor = zlib.decompressobj(47) if is_compressed else None
+    decompressor = zlib.decompressobj(wbits=47) if is_compressed else None  # 47: detect gzip or zlib
     body = bytearray()
     try:
         for chunk in response.stream:  # type: ignore[union-attr]
@@ -219,10 +219,10 @@ def _read_body(request: Request, response: httpx.Response, limits: Limits) -> by
             if len(body) > limits.max_bytes:
                 break
     except zlib.error:
-        raise ResponseLostError(f"{request.name} sent a compressed answer that cannot be unpacked.") from None
+        raise ResponseLostError(f"Could not decompress the response from {request.name}.") from None
     if len(body) > limits.max_bytes and not limits.truncate:
         raise ResponseTooLargeError(
-            f"{request.name} sent more than {limits.max_bytes // 1024} KB; the rest was not read."
+            f"The response from {request.name} exceeds the {limits.max_bytes // 1024} KB limit."
         )
     return bytes(body[: limits.max_bytes])
 
@@ -259,15 +259,18 @@ def _format_not_sent_message(request: Request, error: Exception) -> str:
     if isinstance(error, transport.PermitWithdrawnError):
         return f"The request to {request.name} was stopped before it was sent. Nothing was changed."
     if isinstance(error, egress_policy.AddressNotAllowedError | egress_policy.UnknownHostError):
-        return f"{request.name} was not called: {error} Nothing was changed."
+        return f"The request to {request.name} was not sent. {error} Nothing was changed."
     reason = redact(str(error), request.secrets) or type(error).__name__
     return (
-        f"{request.name} could not be reached at {_get_url_host(request.url)} ({reason}). Nothing was sent or changed."
+        f"Could not connect to {request.name} at {_get_url_host(request.url)} ({reason}). Nothing was sent or changed."
     )
 
 
 def _format_lost_message(request: Request, error: Exception) -> str:
     if isinstance(error, httpx.TimeoutException):
-        return f"The request reached {request.name}, but no whole answer came in time."
+        return f"The request was sent to {request.name}, but the response timed out."
     reason = redact(str(error), request.secrets) or type(error).__name__
-    return f"The request reached {request.name}, but the connection ended before the whole answer came ({reason})."
+    return (
+        f"The request was sent to {request.name}, but the connection closed before the response was complete "
+        f"({reason})."
+    )

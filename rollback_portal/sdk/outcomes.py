@@ -23,9 +23,7 @@ MAX_WAIT_SECONDS = 300.0
 MAX_QUOTE_LENGTH = 200
 RESET_HEADERS = ("x-ratelimit-reset", "ratelimit-reset", "x-sentry-rate-limit-reset")
 NON_DEFINITIVE_STATUSES = {408, 409, 423, 425, 429}  # 4xx that are not final
-UNKNOWN_EFFECT_MESSAGE = (
-    "Whether it had an effect is not known: look at the provider's state before anything is repeated."
-)
+UNKNOWN_EFFECT_MESSAGE = "The outcome is unknown. Check the provider's state before retrying."
 
 
 def parse_retry_delay(headers: Mapping[str, str], now: float | None = None) -> float | None:
@@ -52,12 +50,13 @@ def _parse_retry_after(text: str, now: float) -> float | None:
 
 
 def _parse_reset_header(text: str, now: float) -> float | None:
+    """Return the seconds until a rate limit resets. The header's unit is inferred from its magnitude."""
     if not re.fullmatch(r"\d{1,15}(\.\d+)?", text.strip()):
         return None
     number = float(text)
-    if number >= 1e11:
+    if number >= 1e11:  # epoch milliseconds
         return number / 1000 - now
-    return number - now if number >= 1e9 else number
+    return number - now if number >= 1e9 else number  # epoch seconds, or a relative delay
 
 
 def get_retry_delay(response: Response) -> float | None:
@@ -113,21 +112,21 @@ def classify_error_response(
 ) -> Outcome:
     """Classify a non-2xx response by its status code alone.
 
-    `operation` completes "asked to …". `error_text` is the provider's error text, already redacted. `unchanged`
+    `operation` completes "the request to …". `error_text` is the provider's error text, already redacted. `unchanged`
     states what a rejection left untouched; a step that sends several requests must narrow it to this request.
     """
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Response: “{error_text}”." if error_text else ""
     summary = (
-        f"{response.name} answered {response.status} {_get_status_phrase(response.status)} when asked to "
+        f"{response.name} returned {response.status} {_get_status_phrase(response.status)} for the request to "
         f"{operation}.{detail}"
     )
     if response.status in (423, 425, 429):
-        return retry_later_outcome(f"{summary} {unchanged}; it asks to try again later.", response)
+        return retry_later_outcome(f"{summary} {unchanged}. The request can be retried later.", response)
     if response.status in (307, 308):
-        return rejected_outcome(f"{summary} Redirects are not followed. {unchanged}; correct the connection's address.")
+        return rejected_outcome(f"{summary} Redirects are not followed. {unchanged}. Update the connection's URL.")
     if response.status in (401, 403):
         return rejected_outcome(
-            f"{summary} {unchanged}. Check the connection's credentials and rights.", response=response
+            f"{summary} {unchanged}. Check the connection's credentials and permissions.", response=response
         )
     if 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES:
         return rejected_outcome(f"{summary} {unchanged}.", response=response)
@@ -175,10 +174,8 @@ def capture_outcome(provider: Any, operation: str, send: Callable[[], Outcome]) 
     except ProviderError as error:
         return rejected_outcome(f"{error} Nothing was sent.")
     except Exception as error:
-        logger.exception("%s: applying %s failed in our own code", provider.slug, operation)
-        message = (
-            f"The portal failed while it talked to {provider.name} ({type(error).__name__}). {UNKNOWN_EFFECT_MESSAGE}"
-        )
+        logger.exception("%s: internal error while applying %s", provider.slug, operation)
+        message = f"Internal error while calling {provider.name} ({type(error).__name__}). {UNKNOWN_EFFECT_MESSAGE}"
         return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True)
 
 
@@ -201,8 +198,8 @@ def capture_observation(provider: Any, operation: str, observe: Callable[[], Obs
     except ProviderError as error:
         return Observation(ObservedState.UNREADABLE, str(error))
     except Exception as error:
-        logger.exception("%s: observing %s failed in our own code", provider.slug, operation)
-        message = f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__})."
+        logger.exception("%s: internal error while observing %s", provider.slug, operation)
+        message = f"Could not process the response from {provider.name} ({type(error).__name__})."
         return Observation(ObservedState.UNREADABLE, message)
 
 

@@ -43,11 +43,13 @@ def _iter_strings(value: Any) -> Iterable[str]:
 
 
 def _list_encoded_variants(secret: str) -> list[str]:
+    """Return the forms in which a secret may appear in text (plain, URL, JSON, hex, base64), longest first."""
     raw = secret.encode()
     variants = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json.dumps(secret)[1:-1]}
     variants |= {raw.hex(), raw.hex().upper()}
     for offset in range(3):  # base64 output depends on the byte offset (mod 3) within a longer text
         encoded = base64.b64encode(b"\0" * offset + raw).decode().rstrip("=")
+        # Drop the leading and trailing characters that also depend on the neighbouring bytes.
         inner = encoded[(0, 2, 3)[offset] :]
         stable_part = inner if (offset + len(raw)) % 3 == 0 else inner[:-1]
         variants |= {stable_part, stable_part.replace("+", "-").replace("/", "_")}

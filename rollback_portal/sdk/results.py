@@ -112,10 +112,10 @@ class CheckResult:
 
 @dataclass(frozen=True)
 class ResolvedParameters:
-    """What a provider adds to a call while the plan is made: parameters that were left to it, and sentences about it.
+    """Parameters that a provider resolves at planning time, with messages for the approvers.
 
-    `notes` are (level, sentence) for those who approve; a level is ok or warning. `losses` describe data that this call
-    deletes; approvers must accept each. Any of `refusals` prevents the plan.
+    `notes` are `(level, message)` pairs; a level is ok or warning. `losses` describe data that this call deletes;
+    approvers must accept each. Any entry in `refusals` blocks the plan.
     """
 
     parameters: Mapping[str, Any] = field(default_factory=dict)

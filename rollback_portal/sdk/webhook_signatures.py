@@ -26,7 +26,7 @@ WEBHOOK_SECRET = Field(
     "webhook_secret",
     "Webhook secret",
     required=False,
-    help="Of a webhook at the provider that sends to this connection's webhook address.",
+    help="Signing secret of the provider's webhook for this connection.",
 )
 
 
@@ -174,7 +174,7 @@ def check_webhook_secret(credentials: Mapping[str, Any], provider_name: str) -> 
     if credentials.get(WEBHOOK_SECRET.name):
         return []
     message = (
-        f"Without a webhook secret no alert that {provider_name} sends is believed; everything else works without."
+        f"No webhook secret is set, so alerts from {provider_name} will be rejected. Other features are not affected."
     )
     return [Finding("warning", message, "webhook-secret")]
 
@@ -197,7 +197,7 @@ def get_at_path(node: Any, path: tuple[str, ...]) -> Any:
 
 
 def _reject_constant(constant: str) -> Any:
-    raise ValueError(f"{constant} is not JSON.")
+    raise ValueError(f"{constant} is not valid JSON.")
 
 
 def _constant_time_equals(expected: str, actual: str) -> bool:

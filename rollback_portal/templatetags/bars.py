@@ -105,14 +105,16 @@ def _build_scale(start: datetime, end: datetime) -> Scale:
 
 
 def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> tuple[str, str] | None:
+    """Return a `(tone, message)` warning if recovery is later than the RTO (`end`) or the target."""
     if healthy_at > end:
-        return "broken", f"Healthy again about {words.duration(healthy_at - end)} after the recovery deadline."
+        return "broken", f"Recovery time is about {words.duration(healthy_at - end)} over the RTO."
     if target and healthy_at > target:
-        return "person", f"Healthy again about {words.duration(healthy_at - target)} after the target."
+        return "person", f"Recovery time is about {words.duration(healthy_at - target)} over the target."
     return None
 
 
 def _render_projection(now_x: float, healthy_x: float | None, lateness: tuple[str, str] | None) -> SafeString | str:
+    """Render the hatched span from now to the projected recovery, coloured by how late it is."""
     if healthy_x is None:
         return ""
     tone = lateness[0] if lateness else "quiet"
@@ -127,6 +129,7 @@ def _render_projection(now_x: float, healthy_x: float | None, lateness: tuple[st
 
 
 def _render_text(x: float, y: int, content: SafeString, css: str = "", anchor: str = "") -> SafeString:
+    """Render an SVG label at `x` percent. By default, labels near an edge are anchored so that they stay inside."""
     anchor = anchor or ("start" if x < LABEL_WIDTH / 2 else "end" if x > 100 - LABEL_WIDTH / 2 else "middle")
     return format_html('<text x="{}%" y="{}" text-anchor="{}" class="{}">{}</text>', x, y, anchor, css, content)
 
@@ -134,6 +137,7 @@ def _render_text(x: float, y: int, content: SafeString, css: str = "", anchor: s
 def _render_top_labels(
     now: datetime, healthy: datetime | None, now_x: float, healthy_x: float | None, now_label: str
 ) -> SafeString:
+    """Render the "now" and "healthy" labels, with separate desktop and phone layouts if they are close together."""
     if healthy_x is None or healthy is None:
         return _render_now_label(now, now_x, label=now_label)
     if healthy_x - now_x >= PHONE_LABEL_WIDTH:
@@ -153,16 +157,15 @@ def _render_label_pair(
         return _render_now_label(now, now_x) + _render_text(healthy_x, 14, _format_healthy_label(healthy))
     if now_x > label_width:
         start = min(healthy_x, 100 - label_width)
-        return _render_now_label(now, min(now_x, start - 1), "end") + _render_text(
-            start, 14, _format_healthy_label(healthy), "", "start"
-        )
-    return _render_now_label(now, now_x, "start") + _render_text(
-        max(healthy_x, now_x + label_width), 14, _format_healthy_label(healthy), "", "start"
-    )
+        now_label = _render_now_label(now, min(now_x, start - 1), anchor="end")
+        return now_label + _render_text(start, 14, _format_healthy_label(healthy), anchor="start")
+    start = max(healthy_x, now_x + label_width)
+    now_label = _render_now_label(now, now_x, anchor="start")
+    return now_label + _render_text(start, 14, _format_healthy_label(healthy), anchor="start")
 
 
 def _render_now_label(now: datetime, now_x: float, anchor: str = "", label: str = "now") -> SafeString:
-    return _render_text(now_x, 14, format_html("{} {}", label, times.render_svg_time(now)), "strong", anchor)
+    return _render_text(now_x, 14, format_html("{} {}", label, times.render_svg_time(now)), css="strong", anchor=anchor)
 
 
 def _format_healthy_label(healthy: datetime) -> SafeString:
@@ -170,6 +173,7 @@ def _format_healthy_label(healthy: datetime) -> SafeString:
 
 
 def _render_rail_marks(marks: Iterable[Mapping[str, Any]], to_percent: Scale) -> SafeString:
+    """Render a labelled tick for each event, except those that would overlap the labels at either end."""
     positioned = [(to_percent(mark["at"]), mark) for mark in marks]
     visible = [(position, mark) for position, mark in positioned if LABEL_WIDTH <= position <= 100 - LABEL_WIDTH]
     return format_html_join(
@@ -199,8 +203,8 @@ def _render_target_tick(start: datetime, target: datetime | None, to_percent: Sc
 
 
 def _render_end_labels(start: datetime, end: datetime) -> SafeString:
-    start_label = _render_text(0, 52, format_html("{} started", times.render_svg_time(start)), "", "start")
-    end_label = _render_text(100, 52, times.render_svg_time(end), "strong", "end")
+    start_label = _render_text(0, 52, format_html("{} started", times.render_svg_time(start)), anchor="start")
+    end_label = _render_text(100, 52, times.render_svg_time(end), css="strong", anchor="end")
     return start_label + format_html(
         '<svg x="100%" overflow="visible"><rect class="tick" x="-2" y="18" width="2" height="20"/></svg>{}', end_label
     )
@@ -214,10 +218,10 @@ def _build_rail_aria_label(
         now_text,
     ]
     if healthy:
-        facts.append(f"healthy about {timezone.localtime(healthy):%H:%M}")
+        facts.append(f"healthy at about {timezone.localtime(healthy):%H:%M}")
     if target:
         facts.append(f"target {timezone.localtime(target):%H:%M}")
-    return ", ".join([*facts, f"recovery deadline {timezone.localtime(end):%H:%M}"])
+    return ", ".join([*facts, f"RTO {timezone.localtime(end):%H:%M}"])
 
 
 def impact_bar(segments: Iterable[Mapping[str, Any]], start: datetime, end: datetime) -> SafeString:

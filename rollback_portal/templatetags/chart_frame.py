@@ -61,9 +61,10 @@ def build_frame(
     is_falling = bool(values) and values[-1] < 0.6 * max(values)
     peak = max([*values, (limit or 0) * 1.4, 0.3])
     step = next((step for step in GRID_STEPS if step * 4 >= peak), 25)
+    right_padding = span * (0.15 if is_falling else 0.07)
     return ChartFrame(
-        start,
-        max(now, points[-1][0]) + span * (0.15 if is_falling else 0.07),
-        max_value or (100 if step == 25 else step * 4),
-        TOP_MARGIN if events else 16.0,
+        start=start,
+        end=max(now, points[-1][0]) + right_padding,
+        max_value=max_value or (100 if step == 25 else step * 4),  # the grid has four rows
+        top=TOP_MARGIN if events else 16.0,
     )

@@ -39,7 +39,7 @@ def error_chart(
     `{at, label, rest, short, kind, dotted}`; only `at` and `label` are required.
     """
     if not points:
-        return mark_safe('<p class="note chart-none">No reading yet. The first one draws this chart.</p>')  # nosec B308 B703 # constant markup
+        return mark_safe('<p class="note chart-none">No data yet.</p>')  # nosec B308 B703 # constant markup
     now = now or timezone.now()
     points, sorted_events = downsample(points), sorted(events, key=lambda event: event["at"])
     frame = build_frame(points, sorted_events, limit, now, upper)
@@ -63,6 +63,11 @@ def error_chart(
     )
 
 
+def _with_unit(number: str, unit: str) -> str:
+    """Join a number and its unit: `33%`, `300 ms`."""
+    return f"{number}%" if unit == "%" else f"{number} {unit}"
+
+
 def _render_future_area(frame: ChartFrame, now: datetime) -> SafeString:
     return format_html(
         '<rect class="future" x="{}%" y="{}" width="{}%" height="{}"/>',
@@ -80,7 +85,7 @@ def _render_grid(frame: ChartFrame, unit: str, limit: float | None) -> SafeStrin
         (
             frame.y(value),
             frame.y(value) - 5,
-            f"{value:g} {unit}" if abs(frame.y(value) - limit_y) >= LINE_HEIGHT_PX else "",
+            _with_unit(f"{value:g}", unit) if abs(frame.y(value) - limit_y) >= LINE_HEIGHT_PX else "",
         )
         for value in (frame.max_value * quarter / 4 for quarter in (1, 2, 3))
     ]
@@ -91,6 +96,7 @@ def _render_grid(frame: ChartFrame, unit: str, limit: float | None) -> SafeStrin
 
 
 def _render_line(points: Sequence[Point], frame: ChartFrame, limit: float | None) -> SafeString:
+    """Render the line, broken where readings are missing, and shade the area above the threshold."""
     segments: list[list[tuple[float, float]]] = [[]]
     for timestamp, value in points:
         if value is None:
@@ -113,6 +119,7 @@ def _render_line(points: Sequence[Point], frame: ChartFrame, limit: float | None
 
 
 def _build_area_path(segment: Sequence[tuple[float, float]], frame: ChartFrame, limit: float | None) -> str:
+    """Return the SVG path of the area between a line segment and the threshold below it."""
     floor = limit or 0
     edge = " ".join(f"{x} {frame.y(max(value, floor))}" for x, value in segment)
     return f"M{segment[0][0]} {frame.y(floor)} {edge} {segment[-1][0]} {frame.y(floor)}Z"
@@ -123,15 +130,15 @@ def _render_limit(frame: ChartFrame, limit: float | None, unit: str) -> SafeStri
         return ""
     y = frame.y(limit)
     return format_html(
-        '<line class="limit" x1="0" x2="100%" y1="{0}" y2="{0}"/><text x="0" y="{1}">limit {2} {3}</text>',
+        '<line class="limit" x1="0" x2="100%" y1="{0}" y2="{0}"/><text x="0" y="{1}">threshold {2}</text>',
         y,
         y - 5,
-        f"{limit:g}",
-        unit,
+        _with_unit(f"{limit:g}", unit),
     )
 
 
 def _render_time_axis(frame: ChartFrame) -> SafeString:
+    """Render up to about five time labels, at round times counted from local midnight."""
     seconds = (frame.end - frame.start).total_seconds()
     step = next((step for step in TIME_AXIS_STEPS if seconds / step <= 5), TIME_AXIS_STEPS[-1])
     midnight = timezone.localtime(frame.start).replace(hour=0, minute=0, second=0, microsecond=0)
@@ -150,6 +157,7 @@ def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame
     free_from, markers = [0.0, 0.0], []
     for index, event in enumerate(events):
         x, suffix = frame.x(event["at"]), event.get("rest", "")
+        # Estimated label width in pixels: 6.6 per character, plus padding.
         width = 6.6 * len(f"{event['label']} {suffix} 00:00") + 8
         next_x = frame.x(events[index + 1]["at"]) if index + 1 < len(events) else 200.0
         x_px, prefer_left = x * chart_width / 100, (next_x - x) * chart_width / 100 < width
@@ -174,6 +182,7 @@ def _place_label(
 def _render_event_marker(
     event: Mapping[str, Any], x: float, row: int | None, anchor: str, frame: ChartFrame
 ) -> SafeString:
+    """Render an event's vertical line and, unless `row` is None, its label in long and phone-sized forms."""
     y = 12 if row in (0, None) else 28
     line = format_html(
         '<line class="event{0}" x1="{1}%" x2="{1}%" y1="{2}" y2="{3}"/>',
@@ -205,6 +214,7 @@ def _render_event_marker(
 
 
 def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) -> SafeString | str:
+    """Render a dot and a value label for the latest reading, if it has a value."""
     timestamp, value = points[-1]
     if value is None:
         return ""
@@ -229,7 +239,7 @@ def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) 
         dx,
         dy,
         anchor,
-        f"{value:.1f}".removesuffix(".0") + f" {unit}",
+        _with_unit(f"{value:.1f}".removesuffix(".0"), unit),
         min(line_ys, default=y),
     )
 
@@ -237,10 +247,11 @@ def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) 
 def _build_description(
     points: Sequence[Point], events: Sequence[Mapping[str, Any]], limit: float | None, unit: str
 ) -> str:
+    """Return the chart's text alternative for screen readers."""
     value = points[-1][1]
-    facts = [f"{value:.1f} {unit} now" if value is not None else "no reading now"]
+    facts = [f"currently {_with_unit(f'{value:.1f}', unit)}" if value is not None else "no current data"]
     if limit is not None:
-        facts.append(f"limit {limit:g} {unit}")
+        facts.append(f"threshold {_with_unit(f'{limit:g}', unit)}")
     facts += [f"{event['label']} at {timezone.localtime(event['at']):%H:%M}" for event in events]
     if events:
         facts.append(f"times are in {times.get_zone_name(events[0]['at'])}")
@@ -250,7 +261,7 @@ def _build_description(
 def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], unit: str, title: str) -> SafeString:
     step = max(1, len(points) // MAX_TABLE_ROWS)
     rows = [
-        (timestamp, "no reading" if value is None else f"{value:.1f} {unit}")
+        (timestamp, "no data" if value is None else _with_unit(f"{value:.1f}", unit))
         for timestamp, value in [*points[:-1:step], points[-1]]
     ]
     rows += [(event["at"], f"{event['label']} {event.get('rest', '')}") for event in events]
@@ -260,9 +271,9 @@ def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], 
         ((times.at(timestamp, "short"), text) for timestamp, text in sorted(rows, key=lambda row: row[0])),
     )
     return format_html(
-        '<details class="as-table"><summary>As a table</summary><table class="table">'
+        '<details class="as-table"><summary>View as table</summary><table class="table">'
         '<caption class="visually-hidden">{}</caption><thead><tr><th scope="col">Time</th>'
-        '<th scope="col">Reading or event</th></tr></thead><tbody>{}</tbody></table></details>',
+        '<th scope="col">Value or event</th></tr></thead><tbody>{}</tbody></table></details>',
         title,
         body,
     )

@@ -25,7 +25,7 @@ DONE = Mark("done", "proven", "Done")
 FAILED = Mark("failed", "broken", "Failed")
 UNKNOWN = Mark("unknown", "person", "Unknown")
 SKIPPED = Mark("skipped", "quiet", "Skipped")
-WARNING = Mark("person", "person", "Look")
+WARNING = Mark("person", "person", "Warning")
 CANCELLED = Mark("cancel", "ink", "Cancelled")
 
 MARKS: dict[str, dict[str, Mark]] = {
@@ -55,11 +55,11 @@ MARKS: dict[str, dict[str, Mark]] = {
     "attempt": {
         "in_flight": Mark("running", "moving", "In flight"),
         "succeeded": DONE,
-        "rejected": Mark("failed", "broken", "Refused"),
+        "rejected": Mark("failed", "broken", "Rejected"),
         "not_sent": Mark("skipped", "quiet", "Not sent"),
         "ambiguous": UNKNOWN,
-        "reconciled_applied": Mark("done", "proven", "Found applied"),
-        "reconciled_not_applied": Mark("skipped", "quiet", "Found not applied"),
+        "reconciled_applied": Mark("done", "proven", "Confirmed applied"),
+        "reconciled_not_applied": Mark("skipped", "quiet", "Confirmed not applied"),
         "conflict": Mark("unknown", "person", "Conflict"),
     },
     "vote": {
@@ -67,9 +67,9 @@ MARKS: dict[str, dict[str, Mark]] = {
         "approve": Mark("done", "proven", "Approved"),
         "rejected": Mark("failed", "broken", "Rejected"),
         "reject": Mark("failed", "broken", "Rejected"),
-        "waiting": Mark("waiting", "quiet", "No vote"),
+        "waiting": Mark("waiting", "quiet", "Pending"),
         "waiting_for_you": Mark("person", "person", "Waiting for you"),
-        "cannot": Mark("skipped", "quiet", "Cannot vote"),
+        "cannot": Mark("skipped", "quiet", "Not eligible"),
         "withdrawn": Mark("cancel", "ink", "Withdrawn"),
     },
     "finding": {
@@ -79,10 +79,10 @@ MARKS: dict[str, dict[str, Mark]] = {
         "ok": Mark("done", "proven", "OK"),
     },
     "signal": {
-        "calm": Mark("done", "proven", "Calm"),
-        "high": Mark("person", "person", "Too high"),
-        "met": Mark("failed", "broken", "Met"),
-        "unknown": Mark("unknown", "person", "Not known"),
+        "calm": Mark("done", "proven", "Normal"),
+        "high": Mark("person", "person", "Above threshold"),
+        "met": Mark("failed", "broken", "Triggered"),
+        "unknown": Mark("unknown", "person", "Unknown"),
     },
     "question": {
         "open": Mark("person", "person", "Waiting for approval"),
@@ -107,18 +107,18 @@ MARKS: dict[str, dict[str, Mark]] = {
         "undone": Mark("waiting", "quiet", "Open"),
         "overdue": Mark("person", "person", "Overdue"),
         "done": DONE,
-        "not_applicable": Mark("none", "quiet", "Not needed"),
+        "not_applicable": Mark("none", "quiet", "Not applicable"),
     },
     "target": {
         "usable": Mark("done", "proven", "Available"),
-        "unchecked": Mark("person", "person", "Not checked lately"),
-        "unusable": Mark("failed", "broken", "Not available"),
+        "unchecked": Mark("person", "person", "Not checked recently"),
+        "unusable": Mark("failed", "broken", "Unavailable"),
         "unknown": Mark("unknown", "person", "Not checked yet"),
     },
     "health": {
-        "in_order": Mark("done", "proven", "In order"),
-        "broken": Mark("failed", "broken", "Limit broken"),
-        "unmeasured": Mark("unknown", "quiet", "Not measured"),
+        "in_order": Mark("done", "proven", "Healthy"),
+        "broken": Mark("failed", "broken", "Above threshold"),
+        "unmeasured": Mark("unknown", "quiet", "No data"),
     },
     "check": {
         "passed": Mark("done", "proven", "Passed"),
@@ -138,33 +138,33 @@ MARKS: dict[str, dict[str, Mark]] = {
     },
     "phase": {
         "past": DONE,
-        "current": Mark("running", "moving", "Now"),
+        "current": Mark("running", "moving", "Current"),
         "next": WAITING,
     },
     "lamp": {
         "lit": DONE,
-        "under_way": Mark("verifying", "moving", "Under way"),
+        "under_way": Mark("verifying", "moving", "In progress"),
         "cannot_tell": UNKNOWN,
-        "disproved": Mark("failed", "broken", "Disproved"),
-        "not_yet": Mark("waiting", "quiet", "Not yet"),
+        "disproved": Mark("failed", "broken", "Failed"),
+        "not_yet": Mark("waiting", "quiet", "Pending"),
     },
     "connection": {
-        "works": Mark("done", "proven", "Works"),
-        "refused": Mark("failed", "broken", "Refused"),
+        "works": Mark("done", "proven", "Connected"),
+        "refused": Mark("failed", "broken", "Rejected"),
         "unchecked": Mark("waiting", "quiet", "Not checked"),
         "unknown": UNKNOWN,
     },
     "line": {
-        "understood": Mark("done", "proven", "Understood"),
-        "person": Mark("waiting", "ink", "A person does it"),
-        "decision": Mark("person", "person", "Needs a decision"),
-        "kept": Mark("none", "quiet", "Stays in the document"),
+        "understood": Mark("done", "proven", "Recognised"),
+        "person": Mark("waiting", "ink", "Manual step"),
+        "decision": Mark("person", "person", "Decision needed"),
+        "kept": Mark("none", "quiet", "Documentation only"),
     },
     "figure": {
         "met": Mark("done", "proven", "On target"),
         "near": Mark("person", "person", "Mostly on target"),
-        "missed": Mark("failed", "broken", "Misses the target"),
-        "nothing": Mark("waiting", "quiet", "Nothing counted yet"),
+        "missed": Mark("failed", "broken", "Off target"),
+        "nothing": Mark("waiting", "quiet", "No data"),
     },
     "postmortem": {
         "draft": Mark("waiting", "quiet", "Draft"),
@@ -172,15 +172,15 @@ MARKS: dict[str, dict[str, Mark]] = {
         "published": Mark("done", "proven", "Published"),
     },
     "drill": {
-        "expected": Mark("waiting", "quiet", "To be planned"),
-        "planned": Mark("waiting", "ink", "Planned"),
+        "expected": Mark("waiting", "quiet", "Not scheduled"),
+        "planned": Mark("waiting", "ink", "Scheduled"),
         "overdue": Mark("person", "person", "Overdue"),
         "under_way": RUNNING,
         "held": DONE,
-        "called_off": Mark("cancel", "ink", "Called off"),
-        "worked": Mark("done", "proven", "Worked as written"),
-        "trouble": Mark("person", "person", "Worked, with trouble"),
-        "failed": Mark("failed", "broken", "Did not work"),
+        "called_off": Mark("cancel", "ink", "Cancelled"),
+        "worked": Mark("done", "proven", "Passed"),
+        "trouble": Mark("person", "person", "Passed with issues"),
+        "failed": Mark("failed", "broken", "Failed"),
     },
     "revision": {
         "draft": Mark("waiting", "quiet", "Draft"),

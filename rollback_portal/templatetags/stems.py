@@ -24,17 +24,21 @@ def stem_chart(stems: Sequence[tuple[str, Any]], id: str) -> SafeString:
         (round(100 * (index + 0.5) / len(stems), 2), label, metric) for index, (label, metric) in enumerate(stems)
     ]
     measured_columns = [(x, label, metric) for x, label, metric in columns if metric.value is not None]
+    latest_label: SafeString | str = ""
+    if measured_columns:
+        latest_x, _, latest_metric = measured_columns[-1]
+        latest_label = _render_latest_label(latest_x, latest_metric)
     return format_html(
         '<svg class="stems" id="{0}" width="100%" height="{1}" role="img" aria-labelledby="{0}-title">'
         '<title id="{0}-title">{2}: {3}</title><rect class="base" y="{4}" width="100%" height="1"/>{5}{6}{7}{8}</svg>',
         id,
         TOP_MARGIN + PLOT_HEIGHT + BOTTOM_MARGIN,
         measure.title,
-        "; ".join(f"{label} {metric.value_label}" for _, label, metric in measured_columns) or "nothing counted yet",
+        "; ".join(f"{label} {metric.value_label}" for _, label, metric in measured_columns) or "no data",
         TOP_MARGIN + PLOT_HEIGHT,
         _render_target(_scale_y(target.value, max_value)),
         format_html_join("", "{}", ((_render_stem(x, metric, max_value),) for x, _, metric in measured_columns)),
-        _render_latest_label(*measured_columns[-1][::2]) if measured_columns else "",
+        latest_label,
         _render_month_labels([(x, label) for x, label, _ in columns]),
     )
 
@@ -70,6 +74,7 @@ def _render_latest_label(x: float, metric: Any) -> SafeString:
 
 
 def _render_month_labels(columns: Sequence[tuple[float, str]]) -> SafeString:
-    step = -(-len(columns) // MAX_LABELS)
+    """Render at most MAX_LABELS evenly spaced month labels, always including the latest."""
+    step = -(-len(columns) // MAX_LABELS)  # ceiling division
     labels = [(x, TOP_MARGIN + PLOT_HEIGHT + 15, label) for x, label in columns[::-1][::step]]
     return format_html_join("", '<text x="{}%" y="{}" text-anchor="middle">{}</text>', labels)

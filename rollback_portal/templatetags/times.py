@@ -32,9 +32,10 @@ def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
     """Format a timestamp in a style: time, seconds, short, both, age, old, full or day (docs/interface.md)."""
     local = timezone.localtime(timestamp)
     if style == "age":
-        return (
-            f"in {words.format_age(timestamp - now)}" if timestamp > now else f"{words.format_age(now - timestamp)} ago"
-        )
+        if abs(now - timestamp) < timedelta(seconds=1):
+            return "just now"
+        age = words.format_age(abs(now - timestamp))
+        return f"in {age}" if timestamp > now else f"{age} ago"
     if style == "old":
         return words.format_age(now - timestamp)
     if style == "day":
@@ -70,7 +71,7 @@ def at(timestamp: datetime | None, style: str = "time") -> SafeString | str:
 
 
 def countdown(until: datetime | None, style: str = "clock", then: datetime | None = None) -> SafeString | str:
-    """Render a live countdown: `2:48`, or `50 min 36 s` in the `words` style. It continues to `then` if given."""
+    """Render a live countdown: `2:48`, or `50m 36s` in the `words` style. It continues to `then` if given."""
     if until is None or until == "":
         return "–"
     remaining = max(until - timezone.now(), timedelta(0))

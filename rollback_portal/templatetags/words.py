@@ -14,33 +14,33 @@ def to_seconds(value: object) -> float:
 
 
 def duration(value: object) -> str:
-    """Format a duration as `2 min 05 s`, `24 min`, `2 h 49 min` or `4 days`, or a dash if absent."""
+    """Format a duration as `3m 5s`, `24m`, `2h 10m` or `4 days`, or a dash if absent."""
     if value is None or value == "":
         return "–"
     exact_seconds = to_seconds(value)
     if 0 < exact_seconds < 1:
-        return f"{exact_seconds:.1f} s"
+        return f"{exact_seconds:.1f}s"
     seconds = int(exact_seconds + 0.5) if exact_seconds < MINUTE else int(exact_seconds)
     if seconds < MINUTE:
-        return f"{seconds} s"
+        return f"{seconds}s"
     if seconds < HOUR:
         minutes, remainder = divmod(seconds, MINUTE)
-        return f"{minutes} min {remainder:02d} s" if remainder else f"{minutes} min"
+        return f"{minutes}m {remainder}s" if remainder else f"{minutes}m"
     if seconds < DAY:
         hours, remainder = divmod(seconds // MINUTE, 60)
-        return f"{hours} h {remainder:02d} min" if remainder else f"{hours} h"
+        return f"{hours}h {remainder}m" if remainder else f"{hours}h"
     return plural(seconds // DAY, "day,days")
 
 
 def format_age(value: object) -> str:
-    """Format an age in a single unit: `40 s`, `9 min`, `2 h` or `6 days`."""
+    """Format an age in a single unit: `40s`, `9m`, `2h` or `6 days`."""
     seconds = int(to_seconds(value))
     if seconds < MINUTE:
-        return f"{seconds} s"
+        return f"{seconds}s"
     if seconds < HOUR:
-        return f"{seconds // MINUTE} min"
+        return f"{seconds // MINUTE}m"
     if seconds < 2 * DAY:
-        return f"{seconds // HOUR} h"
+        return f"{seconds // HOUR}h"
     return plural(seconds // DAY, "day,days")
 
 
@@ -59,11 +59,11 @@ def plural(count: object, forms: str) -> str:
 
 
 def percent(value: object) -> str:
-    """Format a percentage with at most one decimal: `34.2 %`, `100 %`."""
+    """Format a percentage with at most one decimal: `34.2%`, `100%`."""
     if value is None or value == "":
         return "–"
     text = f"{float(str(value)):.1f}"
-    return f"{text.removesuffix('.0')} %"
+    return f"{text.removesuffix('.0')}%"
 
 
 def split(text: str) -> list[str]:

@@ -20,17 +20,17 @@ window.portal = (() => {
 
   function duration(seconds) {
     const s = Math.max(0, Math.floor(seconds));
-    if (s < 60) return `${s} s`;
-    if (s < 3600) return s % 60 ? `${Math.floor(s / 60)} min ${pad(s % 60)} s` : `${s / 60} min`;
-    if (s < 86400) return s % 3600 >= 60 ? `${Math.floor(s / 3600)} h ${pad(Math.floor(s / 60) % 60)} min` : `${Math.floor(s / 3600)} h`;
+    if (s < 60) return `${s}s`;
+    if (s < 3600) return s % 60 ? `${Math.floor(s / 60)}m ${s % 60}s` : `${s / 60}m`;
+    if (s < 86400) return s % 3600 >= 60 ? `${Math.floor(s / 3600)}h ${Math.floor(s / 60) % 60}m` : `${Math.floor(s / 3600)}h`;
     return formatDays(Math.floor(s / 86400));
   }
 
   function age(seconds) {
     const s = Math.max(0, Math.floor(seconds));
-    if (s < 60) return `${s} s`;
-    if (s < 3600) return `${Math.floor(s / 60)} min`;
-    return s < 172800 ? `${Math.floor(s / 3600)} h` : formatDays(Math.floor(s / 86400));
+    if (s < 60) return `${s}s`;
+    if (s < 3600) return `${Math.floor(s / 60)}m`;
+    return s < 172800 ? `${Math.floor(s / 3600)}h` : formatDays(Math.floor(s / 86400));
   }
 
   function clock(seconds) {
@@ -42,6 +42,7 @@ window.portal = (() => {
   function wording(date, style) {
     const parts = getParts(date), today = getParts(now()), seconds = (now() - date) / 1000;
     const month = MONTHS[parts.month - 1];
+    if (style === "age" && Math.abs(seconds) < 1) return "just now";
     if (style === "age") return seconds < 0 ? `in ${age(-seconds)}` : `${age(seconds)} ago`;
     if (style === "old") return age(seconds);
     if (style === "day") return `${Number(parts.day)} ${month} ${parts.year}`;

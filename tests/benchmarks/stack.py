@@ -57,7 +57,9 @@ class BenchmarkStack:
         command = tuple(
             "tests.benchmarks.worker" if arg == "rollback_portal" else arg for arg in default_worker.command
         )
-        return ChildSpec(default_worker.name, command, default_worker.env, with_us=default_worker.with_us)
+        return ChildSpec(
+            default_worker.name, command, default_worker.env, parent_death_signal=default_worker.parent_death_signal
+        )
 
 
 @contextmanager

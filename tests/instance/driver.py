@@ -22,7 +22,9 @@ def start_graceful_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[st
     """Start stub children for each shutdown stage that log the order in which they are signalled."""
     shutdown_log = str(data_paths.root / "ended")
     for name in ("postgres", "valkey", "simulators", "web", "worker"):
-        signal_options = {"ways_to_end": (SIGINT, SIGQUIT, SIGKILL), "with_us": SIGINT} if name == "postgres" else {}
+        signal_options = (
+            {"stop_signals": (SIGINT, SIGQUIT, SIGKILL), "parent_death_signal": SIGINT} if name == "postgres" else {}
+        )
         supervisor.start(
             ChildSpec(name, ("/bin/sh", "-c", GRACEFUL_SCRIPT, name, shutdown_log), dict(os.environ), **signal_options)
         )

@@ -14,7 +14,7 @@ HEALTH_CHECK_SECONDS = 4  # the timeout in docker-compose.yml
 
 @pytest.fixture(autouse=True)
 def reset_broker_status_cache(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "_broker_status_cache", {"asked": float("-inf"), "is": "up"})
+    monkeypatch.setattr(health, "_broker_status_cache", {"checked_at": float("-inf"), "status": "up"})
 
 
 def test_hung_broker_is_reported_down_within_health_check_timeout(settings: Any) -> None:

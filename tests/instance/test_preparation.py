@@ -9,7 +9,7 @@ from django.core.management import CommandError
 from django.db.migrations.recorder import MigrationRecorder
 
 from rollback_portal.instance import preparation
-from rollback_portal.management.commands.prepare import demand_known_version, hold_prepare_lock
+from rollback_portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
 from rollback_portal.pooler_check import open_raw_connection
 from tests.instance.watching import eventually
 
@@ -82,7 +82,7 @@ def test_interrupted_preparation_does_not_count_as_done(project_root: Path) -> N
 
 
 def test_database_from_intermediate_version_is_rejected(db: None) -> None:
-    demand_known_version("default")
+    require_upgradable_schema("default")
     MigrationRecorder.Migration.objects.filter(app="incidents", name="0008_what_an_organisation_says").delete()
     with pytest.raises(CommandError, match=r"Nothing was changed\. Start the version before this one first"):
-        demand_known_version("default")
+        require_upgradable_schema("default")

@@ -53,8 +53,8 @@ class NewService(rest_api.Body):
     slug: str
     name: str
     description: str = ""
-    rto_minutes: rest_api.Minutes = Field(60, description="How soon it has to work again, in minutes.")
-    audience: str = Field("", description="Who is affected when it fails.")
+    rto_minutes: rest_api.Minutes = Field(60, description="Recovery time objective (RTO) in minutes.")
+    audience: str = Field("", description="Users affected by an outage.")
 
 
 class Serving(rest_api.Body):
@@ -81,7 +81,7 @@ class EnvironmentChange(rest_api.Body):
     """A partial update; omitted fields are unchanged. Mapping a role to null removes its connection."""
 
     kind: EnvironmentKind | None = Field(
-        None, description="One more person has to approve before it is anything else than production."
+        None, description="Changing a production environment to another kind requires a second user's approval."
     )
     public_url: str | None = None
     serving: Serving | None = None
@@ -89,7 +89,7 @@ class EnvironmentChange(rest_api.Body):
 
 
 class Verdict(rest_api.Body):
-    """Whether a deployment is a valid rollback target, and the reason."""
+    """Marks a deployment as known good or known bad, with a reason."""
 
     good: bool
     reason: str
@@ -137,7 +137,7 @@ class GateQuestion(rest_api.Body):
     service: str
     environment: str
     version: str = Field(min_length=1, max_length=100)
-    commit: str = Field("", max_length=64, description="The commit to deploy. Tells apart releases with one version.")
+    commit: str = Field("", max_length=64, description="Commit to deploy. Distinguishes releases that share a version.")
 
 
 @router.get("/services", response=Services, summary="List services and their environments")
@@ -150,7 +150,7 @@ def list_services(request: Request, listing: Query[rest_api.Listing]) -> dict[st
     )
 
 
-@router.post("/services", response={201: ServiceAnswer}, summary="Add a service")
+@router.post("/services", response={201: ServiceAnswer}, summary="Create a service")
 @rest_api.idempotent
 def create_service(request: Request, body: NewService) -> Status:
     """Requires the `admin` scope and permission to manage services."""
@@ -160,7 +160,7 @@ def create_service(request: Request, body: NewService) -> Status:
     return Status(201, serialize_service(_reload_service(service)))
 
 
-@router.post("/services/{slug}/environments", response={201: EnvironmentAnswer}, summary="Add an environment")
+@router.post("/services/{slug}/environments", response={201: EnvironmentAnswer}, summary="Create an environment")
 @rest_api.idempotent
 def create_environment(request: Request, slug: str, body: NewEnvironment) -> Status:
     """Requires the `admin` scope. Active freezes of a wider scope apply to the new environment immediately."""
@@ -180,9 +180,9 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
     return Status(201, _reload_and_serialize(environment))
 
 
-@router.patch("/services/{slug}/environments/{name}", response=EnvironmentAnswer, summary="Change an environment")
+@router.patch("/services/{slug}/environments/{name}", response=EnvironmentAnswer, summary="Update an environment")
 def change_environment(request: Request, slug: str, name: str, body: EnvironmentChange) -> dict[str, Any]:
-    """Requires the `admin` scope. Approved plans keep the connections that they named."""
+    """Requires the `admin` scope. Plans that are already approved keep their original connections."""
     rest_api.require_scope(request, rest_api.ADMIN)
     environment = lifecycle.change_environment(
         rest_api.get_or_404(Environment, request, service__slug=slug, name=name),
@@ -198,7 +198,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
     return _reload_and_serialize(environment)
 
 
-@router.get("/services/{slug}/environments/{name}/traffic", response=dict, summary="Which colour takes which share")
+@router.get("/services/{slug}/environments/{name}/traffic", response=dict, summary="Get the blue/green traffic split")
 def get_traffic(request: Request, slug: str, name: str) -> dict[str, Any]:
     """`blue` is the older of two deployments and `green` the newer. Empty if only one serves traffic."""
     environments = Environment.objects.select_related("live")
@@ -237,7 +237,7 @@ def create_deployment(request: Request, body: NewDeployment) -> Status:
 class BringingDeployments(lists.BringingDays):
     """Options that apply to the whole import."""
 
-    service: str | None = Field(None, description="Where rows name no service")
+    service: str | None = Field(None, description="Default service for rows that do not specify one")
     environment: str | None = None
 
 
@@ -245,7 +245,7 @@ class BringingDeployments(lists.BringingDays):
     "/deployments/list",
     response=dict,
     openapi_extra=lists.OPENAPI_REQUEST_BODY,
-    summary="Bring a list of deployments",
+    summary="Import deployments",
 )
 def bring_deployments(request: Request, query: Query[BringingDeployments]) -> dict[str, Any]:
     """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
@@ -255,7 +255,7 @@ def bring_deployments(request: Request, query: Query[BringingDeployments]) -> di
     )
 
 
-@router.get("/deployments/{id}", response=DeploymentAnswer, summary="One deployment")
+@router.get("/deployments/{id}", response=DeploymentAnswer, summary="Get a deployment")
 def get_deployment(request: Request, id: str) -> dict[str, Any]:
     """Includes what the deployment changed and whether the hosting provider can still serve it."""
     deployments = Deployment.objects.select_related("service", "environment")
@@ -264,7 +264,11 @@ def get_deployment(request: Request, id: str) -> dict[str, Any]:
     return serialize_deployment(deployment)
 
 
-@router.post("/deployments/{id}/verdict", response={201: DeploymentAnswer}, summary="Mark as good or unfit")
+@router.post(
+    "/deployments/{id}/verdict",
+    response={201: DeploymentAnswer},
+    summary="Mark a deployment as known good or known bad",
+)
 @rest_api.idempotent
 def create_verdict(request: Request, id: str, body: Verdict) -> Status:
     """Marks the deployment as a valid or invalid rollback target, with a reason."""
@@ -275,7 +279,7 @@ def create_verdict(request: Request, id: str, body: Verdict) -> Status:
     return Status(201, get_deployment(request, id))
 
 
-@router.get("/gate", response=GateAnswer, by_alias=True, summary="May this version go out?")
+@router.get("/gate", response=GateAnswer, by_alias=True, summary="Check the deploy gate")
 def ask_gate(request: Request, query: Query[GateQuestion]) -> dict[str, Any]:
     """For deploy pipelines. Returns `pass` and every reason that blocks the release."""
     service = resolve_service(request, query.service)

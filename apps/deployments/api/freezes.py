@@ -49,7 +49,7 @@ def list_freezes(request: Request, listing: Query[FreezeListing]) -> dict[str, A
     return rest_api.paginate(request, freezes, order="-created_at", render=serialize_freeze)
 
 
-@router.post("/freezes", response={201: FreezeAnswer}, summary="Stop rollbacks or deployments")
+@router.post("/freezes", response={201: FreezeAnswer}, summary="Create a rollback or deployment freeze")
 @rest_api.idempotent
 def create_freeze(request: Request, body: NewFreeze) -> Status:
     """Freezing `rollbacks` is the kill switch. It is in effect by the time the response is returned."""
@@ -67,10 +67,10 @@ def create_freeze(request: Request, body: NewFreeze) -> Status:
     return Status(201, serialize_freeze(freeze))
 
 
-@router.post("/freezes/{id}/lifting", response={202: FreezeAnswer}, summary="Ask to lift a freeze")
+@router.post("/freezes/{id}/lifting", response={202: FreezeAnswer}, summary="Request to lift a freeze")
 @rest_api.idempotent
 def create_lifting(request: Request, id: str, body: Lifting) -> Status:
-    """Returns 202 with `approval`. The freeze is lifted once a second person approves that request."""
+    """Returns 202 with `approval`. The freeze is lifted once a second user approves that request."""
     rest_api.require_scope(request, rest_api.ADMIN)
     freeze = rest_api.get_or_404(_get_queryset(), request, pk=id)
     lifecycle.request_lift(freeze, by=rest_api.require_person(request), reason=body.reason)

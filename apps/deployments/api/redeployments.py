@@ -25,7 +25,7 @@ class Redeployment(rest_api.Body):
     evidence: str
 
 
-@router.get(REDEPLOYMENTS_PATH, response=dict, summary="What was asked about deploying again")
+@router.get(REDEPLOYMENTS_PATH, response=dict, summary="List redeployment requests")
 def list_redeployments(request: Request, slug: str, name: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Requests since the rollback that pinned the environment, newest first. Empty if it is not pinned."""
     permissions.may_see_freezes(request.actor).raise_if_denied()
@@ -38,10 +38,10 @@ def list_redeployments(request: Request, slug: str, name: str, listing: Query[re
     )
 
 
-@router.post(REDEPLOYMENTS_PATH, response={202: dict}, summary="Ask to deploy again after a rollback")
+@router.post(REDEPLOYMENTS_PATH, response={202: dict}, summary="Request a redeployment after a rollback")
 @rest_api.idempotent
 def create_redeployment(request: Request, slug: str, name: str, body: Redeployment) -> Status:
-    """Returns 202 with `approval`. `/gate` rejects the version until another person approves that request."""
+    """Returns 202 with `approval`. `/gate` rejects the version until another user approves that request."""
     rest_api.require_scope(request, rest_api.WRITE)
     approval_request = redeployment.request_redeployment(
         _get_environment(request, slug, name),

@@ -17,8 +17,8 @@ PLAYWRIGHT_PATH_SCRIPT = (
     "with sync_playwright() as playwright: print(playwright.chromium.executable_path)"
 )
 INSTALL_FAILED_MESSAGE = (
-    "the browser tests need Chromium, and it could not be installed here: install it as your system does "
-    '(on Debian "apt-get install chromium") or set CHROMIUM to its path, then start again. No test was run.'
+    "could not install Chromium for the browser tests. No tests were run. Install it with your package "
+    'manager (on Debian: "apt-get install chromium") or set CHROMIUM to its path.'
 )
 
 
@@ -27,7 +27,7 @@ def ensure_chromium() -> str:
     if configured_path := os.environ.get("CHROMIUM"):
         if _is_runnable(configured_path):
             return configured_path
-        raise LauncherError(f"CHROMIUM is set to {configured_path}, which does not run. No test was run.")
+        raise LauncherError(f"could not run {configured_path} (set in CHROMIUM). No tests were run.")
     for find in (_find_on_path, _find_playwright_chromium, _install_with_apt, _install_with_playwright):
         if (path := find()) and _is_runnable(path):
             return path
@@ -53,12 +53,12 @@ def _install_with_apt() -> str | None:
         process = subprocess.run([apt, *command], env=env, stdin=subprocess.DEVNULL, stdout=sys.stderr)
         if process.returncode == 0 and (path := _find_on_path()):
             return path
-    print_message("apt-get could not do it.")
+    print_message("Could not install Chromium with apt-get.")
     return None
 
 
 def _install_with_playwright() -> str | None:
-    print_message("Installing Playwright's own Chromium for the browser tests …")
+    print_message("Installing Chromium for the browser tests (Playwright) …")
     subprocess.run([sys.executable, "-m", "playwright", "install", "chromium"], stdout=sys.stderr)
     return _find_playwright_chromium()
 

@@ -50,7 +50,7 @@ CHECKS = (
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
     Check("types", "-m mypy"),
     Check(
-        "careless code",
+        "security",
         "-m bandit --quiet --configfile pyproject.toml --severity-level medium -r apps rollback_portal manage.py",
     ),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
@@ -65,8 +65,8 @@ def main(checks: tuple[Check, ...] = CHECKS) -> int:
         failed_names = [
             check.name for check, passed in zip(checks, pool.map(_run_check, checks), strict=True) if not passed
         ]
-    summary = f"Failed: {', '.join(failed_names)}" if failed_names else "All good"
-    print_message(f"{summary}, after {time.monotonic() - started_at:.1f} s.")
+    summary = f"Failed: {', '.join(failed_names)}" if failed_names else "All checks passed"
+    print_message(f"{summary} ({time.monotonic() - started_at:.1f}s).")
     return 1 if failed_names else 0
 
 
@@ -83,9 +83,9 @@ def _run_check(check: Check) -> bool:
         stderr=subprocess.STDOUT,
         text=True,
     )
-    status = "FAILED" if process.returncode else "good"
+    status = "FAILED" if process.returncode else "passed"
     output = f"\n{process.stdout.rstrip()}\n" if process.returncode else ""
-    print_message(f"{check.name:<20} {status:<6} {time.monotonic() - started_at:5.1f} s{output}")
+    print_message(f"{check.name:<20} {status:<6} {time.monotonic() - started_at:5.1f}s{output}")
     return not process.returncode
 
 

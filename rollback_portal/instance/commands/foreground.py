@@ -28,4 +28,5 @@ def run_in_foreground(command: Sequence[str], env: Mapping[str, str]) -> int:
     finally:
         for signum, handler in previous_handlers.items():
             signal.signal(signum, handler)
+    # Popen reports death by signal N as -N; shells report it as 128 + N.
     return code if code >= 0 else 128 - code

@@ -64,15 +64,14 @@ def _build_cached_cluster(cached_cluster: Path) -> None:
     """Migrate a new cluster and add it to the cache atomically. A killed run leaves only a draft directory."""
     for staging_dir in CACHE_DIR.glob("draft-*"):
         shutil.rmtree(staging_dir)
-    for stale_cluster in sorted(CACHE_DIR.glob("[0-9a-f]*/"), key=lambda cluster: cluster.stat().st_mtime)[
-        : 1 - MAX_CACHED_CLUSTERS
-    ]:
+    oldest_first = sorted(CACHE_DIR.glob("[0-9a-f]*/"), key=lambda cluster: cluster.stat().st_mtime)
+    for stale_cluster in oldest_first[: 1 - MAX_CACHED_CLUSTERS]:  # leaves room for the new cluster
         shutil.rmtree(stale_cluster)
     staging_dir = Path(tempfile.mkdtemp(prefix="draft-", dir=CACHE_DIR))
     data_dir = DataDir(Path(tempfile.mkdtemp(prefix="rollback-portal-test-")))
     data_dir.root.chmod(0o711)  # under root, the database user must traverse it
     try:
-        with timed_step("Migrating a database for the tests, which is kept"):
+        with timed_step("Building the cached test database"):
             data_dir.create()
             with data_dir.locked("test"):
                 _migrate(data_dir)
@@ -100,6 +99,4 @@ def _copy_tree(source: Path, target: Path) -> None:
     """Copy a directory, preserving ownership, with reflinks if the filesystem supports them."""
     process = subprocess.run(["/bin/cp", "-a", str(source), str(target)], capture_output=True, text=True)
     if process.returncode:
-        raise LauncherError(
-            f"the tests' database could not be copied. No test was run.\n{process.stderr.strip()[-600:]}"
-        )
+        raise LauncherError(f"could not copy the test database. No tests were run.\n{process.stderr.strip()[-600:]}")

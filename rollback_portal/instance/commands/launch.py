@@ -52,13 +52,15 @@ def run(options: Options) -> None:
 
 def _clean_up_previous_run(data_dir: DataDir, options: Options) -> None:
     if orphans := processes.kill_orphans(data_dir.run):
-        print_message(f"Ended what a killed start had left running: {', '.join(orphans)}.")
+        print_message(f"Stopped orphaned processes from a previous run: {', '.join(orphans)}.")
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
     if not options.fresh:
         return
     if os.environ.get("DATABASE_URL"):
-        raise LauncherError("--fresh empties only databases kept by us, and DATABASE_URL is set. Nothing was deleted.")
+        raise LauncherError(
+            "--fresh only works with the embedded database, but DATABASE_URL is set. Nothing was deleted."
+        )
     data_dir.delete_contents()
     data_dir.create()
 
@@ -80,7 +82,7 @@ def _run_until_stopped(data_dir: DataDir, options: Options) -> None:
         data_dir.environment.unlink(missing_ok=True)
         servers.delete_socket_dir(data_dir)
     print_message(
-        f"Stopped in {time.monotonic() - stop_requested_at:.1f} s. The data is kept in {data_dir.location_description}."
+        f"Stopped in {time.monotonic() - stop_requested_at:.1f}s. Data is stored in {data_dir.location_description}."
     )
 
 
@@ -101,7 +103,7 @@ class Startup:
         if self._is_demo:
             self._start_simulators()
         for name in external_servers.list_configured():
-            print_message(f"  Using the server that {name} names")
+            print_message(f"  Using the external server in {name}")
         if names := self._servers.embedded_names:
             self._servers.ensure_binaries()
             with timed_step(f"Starting {' and '.join(names)}"):
@@ -137,7 +139,7 @@ class Startup:
         fingerprint = self._servers.compute_fingerprint(self._env)
         if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
             return
-        description = "Preparing the database and the demo's world" if self._is_demo else "Preparing the database"
+        description = "Preparing the database and demo data" if self._is_demo else "Preparing the database"
         single_node, output_path = self._servers.embeds_database, self._data_dir.run / "prepared.txt"
         with timed_step(description):
             self._supervisor.run_once(
@@ -149,9 +151,10 @@ class Startup:
             preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
 
     def _start_web_and_workers(self) -> str:
+        """Start the web server and workers and wait until they are ready. Return the setup URL, if there is one."""
         setup_link_child = children.build_setup_link(self._data_dir, self._env)
         needs_setup = not self._is_demo and not self._data_dir.was_set_up.exists()
-        with timed_step("Starting web and worker"):
+        with timed_step("Starting the web server and workers"):
             self._supervisor.start(children.build_web(self._listen_address, self._env))
             for number in range(1, self._options.workers + 1):
                 self._supervisor.start(children.build_worker(number, self._env))
@@ -159,7 +162,7 @@ class Startup:
                 self._supervisor.start(setup_link_child)
                 self._supervisor.wait_for_exit(setup_link_child)
             self._supervisor.wait_for(
-                "The product",
+                "the portal",
                 lambda: readiness.is_ready(self._listen_address),
                 timeout=READY_TIMEOUT_SECONDS,
                 required_children=("web", "worker"),
@@ -167,14 +170,14 @@ class Startup:
         return _read_first_line(setup_link_child.output) if needs_setup else ""
 
     def _print_ready_message(self, setup_url: str) -> None:
-        print(f"\nReady after {time.monotonic() - self._started_at:.1f} s: {self._env['BASE_URL']}\n", flush=True)
+        print(f"\nReady after {time.monotonic() - self._started_at:.1f}s: {self._env['BASE_URL']}\n", flush=True)
         if self._is_demo and self._data_dir.sign_ins.exists():
             print(self._data_dir.sign_ins.read_text(), flush=True)
         elif setup_url:
-            print(f"Set it up here; the link works once:\n  {setup_url}\n", flush=True)
+            print(f"Complete setup with this one-time link:\n  {setup_url}\n", flush=True)
         elif not self._is_demo:
             self._data_dir.was_set_up.touch()
-        print_message(f"Ctrl-C stops it. Logs are in {self._data_dir.log}.")
+        print_message(f"Press Ctrl-C to stop. Logs are in {self._data_dir.log}.")
 
 
 def _parse_simulator_hosts(urls_file: Path) -> list[str]:

@@ -25,17 +25,23 @@ class Options:
 def parse(mode: str, arguments: list[str]) -> Options:
     """Parse the options of `bin/<mode>`. Exits with a usage message if they are invalid."""
     descriptions = {
-        "demo": "Start a demonstration: four organisations, simulated providers and a bad release.",
-        "up": "Start the product, empty. The first start prints a set-up link for the first administrator.",
+        "demo": "Start a demo with four organisations, simulated providers and a bad release.",
+        "up": "Start the portal without demo data. Prints a setup link for the first administrator on first run.",
     }
     parser = argparse.ArgumentParser(
-        prog=format_command(mode), description=descriptions[mode], epilog="Ctrl-C stops it."
+        prog=format_command(mode), description=descriptions[mode], epilog="Press Ctrl-C to stop."
     )
-    parser.add_argument("--port", type=_parse_port, default=8000, help="where the pages are (8000)")
-    parser.add_argument("--host", default="127.0.0.1", help="0.0.0.0 lets other machines in (127.0.0.1)")
+    parser.add_argument("--port", type=_parse_port, default=8000, help="port to listen on (default: 8000)")
+    parser.add_argument(
+        "--host",
+        default="127.0.0.1",
+        help="address to bind to; use 0.0.0.0 to allow remote access (default: 127.0.0.1)",
+    )
     default_dir = dict(zip(("up", "demo"), get_default_data_dirs(), strict=True))[mode]
-    parser.add_argument("--data-dir", type=Path, help=f"where everything is kept ({default_dir}, or PORTAL_DATA_DIR)")
-    parser.add_argument("--workers", type=_parse_worker_count, default=1, help="worker processes (1)")
+    parser.add_argument("--data-dir", type=Path, help=f"data directory (default: PORTAL_DATA_DIR or {default_dir})")
+    parser.add_argument(
+        "--workers", type=_parse_worker_count, default=1, help="number of worker processes (default: 1)"
+    )
     if mode == "demo":
         parser.add_argument("--fresh", action="store_true", help="delete the data directory's contents first")
     args = parser.parse_args(arguments)
@@ -69,11 +75,11 @@ def _get_default_dir(mode: str, installation: Path, demo: Path) -> Path:
 
 def _parse_port(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 65535:
-        raise argparse.ArgumentTypeError(f"{text} is not a port: give a number from 1 to 65535")
+        raise argparse.ArgumentTypeError(f"invalid port {text}: expected a number from 1 to 65535")
     return int(text)
 
 
 def _parse_worker_count(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 64:
-        raise argparse.ArgumentTypeError(f"{text} is not a number of workers: give 1 to 64")
+        raise argparse.ArgumentTypeError(f"invalid worker count {text}: expected a number from 1 to 64")
     return int(text)

@@ -80,7 +80,7 @@ def main(arguments: list[str]) -> int:
     except LauncherError as error:
         exit_with_error("portal", error)
     except StopRequestedError:
-        return 130
+        return 130  # the shell's exit code for Ctrl-C
 
 
 def _extract_data_dir_option(arguments: list[str]) -> tuple[Path | None, list[str]]:
@@ -108,9 +108,11 @@ def _require_known_command(name: str) -> None:
         return
     suggestions = " or ".join(management_commands.suggest(name, [*command_line.COMMANDS, "simulators"]))
     advice = (
-        f"Did you mean {suggestions}?" if suggestions else f"`{format_command('portal help')}` lists what there is."
+        f"Did you mean {suggestions}?"
+        if suggestions
+        else f"Run `{format_command('portal help')}` to list the available commands."
     )
-    raise LauncherError(f"there is no command “{name}”. {advice}")
+    raise LauncherError(f"unknown command “{name}”. {advice}")
 
 
 def _require_instance(data_dir: DataDir) -> None:
@@ -118,9 +120,8 @@ def _require_instance(data_dir: DataDir) -> None:
     if (data_dir.root / MARKER_FILE).exists() or os.environ.get("DATABASE_URL"):
         return
     raise LauncherError(
-        f"there is no instance in {data_dir.root}, and none was made. Correct --data-dir (or PORTAL_DATA_DIR), "
-        "or start "
-        f"one there first: {format_command('up')} --data-dir '{data_dir.root}'."
+        f"no installation found in {data_dir.root}. Check --data-dir or PORTAL_DATA_DIR, or create one with: "
+        f"{format_command('up')} --data-dir '{data_dir.root}'."
     )
 
 
@@ -135,6 +136,7 @@ def _wait_for_instance_env(data_dir: DataDir, in_use_error: DataDirInUseError) -
 
 
 def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
+    """Start the database temporarily, run a management command and return its exit code."""
     processes.kill_orphans(data_dir.run)
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
@@ -158,6 +160,7 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
 
 
 def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:
+    """Return the environment that the stopped instance last ran with."""
     listen_address = environment.load_listen_address(data_dir.listen_address)
     listen_address = replace(listen_address, mode=run_mode.detect_mode(data_dir) or listen_address.mode)
     env = environment.build_instance_env(data_dir, listen_address, secrets)

@@ -57,7 +57,7 @@ def main(arguments: list[str]) -> int:
     except LauncherError as error:
         exit_with_error("test", error)
     except StopRequestedError:
-        return 130
+        return 130  # the shell's exit code for Ctrl-C
     finally:
         _delete_data_dir(data_dir)
 

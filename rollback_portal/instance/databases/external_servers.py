@@ -25,7 +25,9 @@ def require_reachable(variable: str) -> None:
             parts.port or DEFAULT_PORTS[variable],
         )
     except ValueError:
-        raise LauncherError(f"{variable} is not an address. Nothing was started; correct it, or unset it.") from None
+        raise LauncherError(
+            f"{variable} is not a valid URL. Nothing was started. Correct or unset the variable."
+        ) from None
     try:
         if isinstance(endpoint, str):
             with socket.socket(socket.AF_UNIX) as unix_socket:
@@ -36,9 +38,8 @@ def require_reachable(variable: str) -> None:
     except OSError as error:
         endpoint_text = endpoint if isinstance(endpoint, str) else f"{endpoint[0]}:{endpoint[1]}"
         raise LauncherError(
-            f"the server that {variable} names does not answer at {endpoint_text} ({error.strerror or error}). "
-            "Nothing was "
-            f"started. Start that server, or unset {variable} to use an embedded one."
+            f"could not connect to {endpoint_text} from {variable} ({error.strerror or error}). Nothing was "
+            f"started. Start that server, or unset {variable} to use the embedded one."
         ) from None
 
 

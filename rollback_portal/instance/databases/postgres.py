@@ -129,6 +129,7 @@ def is_ready(cluster: Path, socket_dir: Path) -> bool:
         lock_lines = (cluster / "postmaster.pid").read_text().splitlines()
     except OSError:
         return False
+    # The eighth line of postmaster.pid is the server status.
     if len(lock_lines) < 8 or lock_lines[7].strip() != "ready":
         return False
     with socket.socket(socket.AF_UNIX) as unix_socket:
@@ -141,4 +142,4 @@ def _run_as(user: DatabaseUser, arguments: list[str], stdin_text: str = "") -> N
     )
     if process.returncode:
         output = (process.stderr or process.stdout).strip()[-600:]
-        raise LauncherError(f"the database could not be made; nothing of it was kept.\n{output}")
+        raise LauncherError(f"could not create the database. The incomplete cluster will not be used.\n{output}")

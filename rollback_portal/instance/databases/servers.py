@@ -35,7 +35,8 @@ class DatabaseServers:
     @property
     def embedded_names(self) -> list[str]:
         """The display names of the embedded servers."""
-        return ["Postgres"] * self.embeds_database + ["Valkey"] * self.embeds_broker
+        is_embedded = {"Postgres": self.embeds_database, "Valkey": self.embeds_broker}
+        return [name for name, embedded in is_embedded.items() if embedded]
 
     def ensure_binaries(self) -> Path:
         """Return the embedded servers' bin directory, downloading it on first use. Raises LauncherError."""
@@ -126,6 +127,7 @@ def delete_socket_dir(data_dir: DataDir) -> None:
 
 
 def _choose_temp_dir(user: DatabaseUser) -> str:
+    """Return the default temporary directory if its path is usable for Unix sockets, otherwise /tmp."""
     default_dir = tempfile.gettempdir()
     is_suitable = re.fullmatch(r"[\w./-]+", default_dir) and len(default_dir.encode()) <= MAX_SOCKET_DIR_BYTES
     # The directory created inside it has a random name and is private.

@@ -16,17 +16,18 @@ from rollback_portal.distribution import format_command
 class Command(BaseCommand):
     """`backup FILE`. Works while the portal is running."""
 
-    help = "Write a backup of everything, secrets included, into one file. The portal can go on running."
+    help = "Back up the installation, including its secrets, to a single file. Safe to run while the portal is running."
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("file", type=Path, help="a new file; keep it encrypted")
+        parser.add_argument("file", type=Path, help="backup file to create (store it encrypted)")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Write the backup and print how to test restoring it."""
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
         backup.create(path)
         self.stderr.write(
-            f"Everything is in {path} ({path.stat().st_size / 1e6:.1f} MB). It holds the keys beside the data: keep it "
-            f"encrypted. To prove that it can be restored: {format_command('portal restore')} --aside {options['file']}"
+            f"Backup written to {path} ({path.stat().st_size / 1e6:.1f} MB). The file contains the encryption "
+            f"keys, so store it encrypted. To test a restore, run: {format_command('portal restore')} --aside "
+            f"{options['file']}"
         )

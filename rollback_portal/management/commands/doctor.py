@@ -18,13 +18,15 @@ class Command(BaseCommand):
     With --audit: exit 1 if a package has a known vulnerability, or 3 if the audit was incomplete.
     """
 
-    help = "Look whether database, roles, migrations, worker, broker and settings are sound."
+    help = "Check the database, roles, migrations, workers, broker and settings."
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Add the options. Django adds --skip-checks only to commands that run system checks."""
-        parser.add_argument("--worker", action="store_true", help="only ask whether a worker is alive")
-        parser.add_argument("--audit", action="store_true", help="only ask which packages have known flaws")
+        parser.add_argument("--worker", action="store_true", help="only check that a worker is running")
+        parser.add_argument(
+            "--audit", action="store_true", help="only check installed packages for known vulnerabilities"
+        )
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:

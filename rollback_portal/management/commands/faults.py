@@ -10,14 +10,14 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 
 NOT_INSTALLED_MESSAGE = (
-    "The fault campaign is part of the tests, and they are not installed here. Run it from a source folder."
+    "Fault injection requires the test suite, which is not installed. Run this command from a source checkout."
 )
 
 
 class Command(BaseCommand):
     """Exit 1 if an invariant was violated. Runs in a temporary directory and touches no instance."""
 
-    help = "Run rollbacks while everything that can break does, and check every promise afterwards."
+    help = "Run rollbacks with fault injection, then check all invariants."
     requires_system_checks = []
 
     def add_arguments(self, parser: ArgumentParser) -> None:

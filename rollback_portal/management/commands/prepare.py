@@ -27,17 +27,18 @@ from rollback_portal.pooler_check import detect_pooler, open_raw_connection
 class Command(BaseCommand):
     """`prepare [--demo] [--new-keys] [--alone]`. Idempotent, and safe while an older version is running."""
 
-    help = "Migrate with the owner's role, give the application's role its rights, hand out playbooks and rules."
+    help = (
+        "Run migrations as the owner role, grant privileges to the application role, and install the default "
+        "playbooks and approval rules."
+    )
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Add the options. Django adds --skip-checks only to commands that run system checks."""
-        parser.add_argument("--demo", action="store_true", help="make the demo's world as well")
+        parser.add_argument("--demo", action="store_true", help="also seed the demo data")
+        parser.add_argument("--new-keys", action="store_true", help="accept a changed SECRET_KEY or ENCRYPTION_KEYS")
         parser.add_argument(
-            "--new-keys", action="store_true", help="SECRET_KEY or ENCRYPTION_KEYS were changed on purpose"
-        )
-        parser.add_argument(
-            "--alone", action="store_true", help="no other machine uses this database: take this one's keys and name"
+            "--alone", action="store_true", help="single-machine database: adopt this machine's keys and instance name"
         )
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
@@ -48,7 +49,7 @@ class Command(BaseCommand):
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):
-            demand_known_version(owner_alias)
+            require_upgradable_schema(owner_alias)
             require_matching_mode(owner_alias, demo=options["demo"])
             require_known_keys(owner_alias, keys_changed=new_keys)
             self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
@@ -94,13 +95,13 @@ def require_matching_mode(owner_alias: str, *, demo: bool) -> None:
     """Refuse to use a demo database as a real installation, or to add demo data to a real one."""
     if demo and people.is_installation(owner_alias):
         raise CommandError(
-            "This database holds an installation, which a demonstration would open to everybody. Nothing was changed. "
-            "Give the demonstration a database of its own."
+            "This database contains a regular installation, which the demo's public credentials would "
+            "expose. Nothing was changed. Use a separate database for the demo."
         )
     if not demo and settings.MODE != "demo" and people.is_demo(owner_alias):
         raise CommandError(
-            "This database holds a demonstration: everybody who has seen its sign-in page could open what you add. "
-            "Nothing was changed. Give the product a database of its own, or run `retire-demo` first."
+            "This database contains a demo with public sign-in credentials, which would expose any real "
+            "data. Nothing was changed. Use a separate database, or run `retire-demo` first."
         )
 
 
@@ -116,7 +117,7 @@ def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
             raise CommandError(f"{error} Nothing was changed.") from None
 
 
-def demand_known_version(owner_alias: str) -> None:
+def require_upgradable_schema(owner_alias: str) -> None:
     """Reject a database that has applied only some of the migrations that a squashed migration replaces.
 
     Each of an app's two squashed migrations replaces both early and late ones, so one of them always detects this.
@@ -125,6 +126,6 @@ def demand_known_version(owner_alias: str) -> None:
     for migration in loader.replacements.values():
         if len({replaced in loader.applied_migrations for replaced in migration.replaces}) > 1:
             raise CommandError(
-                f"This database is of a version that is too old for this one (see {migration}). Nothing was changed. "
-                "Start the version before this one first, then this one again."
+                f"The database schema is too old to upgrade directly (see {migration}). Nothing was changed. "
+                "Start the previous version first, then upgrade to this one."
             )

@@ -28,20 +28,22 @@ from rollback_portal.database_version import require_supported_version
 class Command(BaseCommand):
     """`restore FILE [--yes]`. Asks before overwriting data. The launcher handles `--aside` before Django starts."""
 
-    help = "Put a backup in the place of everything that is here; --aside tries it without touching anything."
+    help = "Replace all data with a backup. Use --aside to test a backup without changing anything."
     requires_system_checks = []
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("file", type=Path, help="what `backup` wrote")
-        parser.add_argument("--yes", action="store_true", help="replace what is here without asking")
-        parser.add_argument("--aside", action="store_true", help="restore it into a folder of its own, verify, delete")
+        parser.add_argument("file", type=Path, help="file created by the `backup` command")
+        parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
+        parser.add_argument(
+            "--aside", action="store_true", help="restore into a temporary directory, verify the result and delete it"
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Restore the backup, migrate it, freeze rollbacks and print the next steps."""
         if options["aside"]:
             raise CommandError(
-                "--aside needs a Postgres of its own, which this command cannot start. Nothing was changed. Prove the "
-                "backup with `rollback-portal restore --aside FILE`, on any machine."
+                "--aside requires a temporary PostgreSQL server, which this command cannot start. Nothing "
+                "was changed. Run `rollback-portal restore --aside FILE` on any machine instead."
             )
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
         require_supported_version()
@@ -51,12 +53,12 @@ class Command(BaseCommand):
         manifest = backup.restore(path)
         call_command("prepare", new_keys=True, stdout=StringIO())  # the keys may have changed since the backup
         known_keys.set_instance_name(instance_name)  # web processes here would not start under another instance's name
-        halt_as_copy(f"a backup of {manifest.made_at}")
+        halt_as_copy(f"a backup from {manifest.made_at}")
         erasure_messages = self._erase_again(erased_ids)  # before any output, as stdout may be closed
         self.stdout.write(
-            f"Restored as of {manifest.made_at}: {Organisation.objects.count()} organisations, {Event.objects.count()} "
-            "entries of the record. The providers may be ahead of it, so rollbacks are frozen until somebody has "
-            "looked: docs/operate.md, “After a restore”."
+            f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
+            f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
+            "rollbacks are frozen pending review. See “After a restore” in docs/operate.md."
         )
         for message in erasure_messages:
             self.stdout.write(message)
@@ -64,19 +66,24 @@ class Command(BaseCommand):
     def _erase_again(self, erased_ids: list[UUID]) -> list[str]:
         """Erase again the people known to be erased whom the backup restored, and return messages to print."""
         if not erased_ids:
-            return ["Whoever was erased after that moment is back. Erase them again: person erase EMAIL."]
+            return [
+                "Any users erased after the backup was created have been restored. Erase them again with: person "
+                "erase EMAIL."
+            ]
         messages = []
         for person in Person.objects.filter(pk__in=erased_ids, erased_at=None).select_related("organisation"):
             try:
-                messages.append(f"{erasure.erase(person, by=SYSTEM).name} was in the backup, and is erased again.")
+                messages.append(
+                    f"{erasure.erase(person, by=SYSTEM).name} was restored from the backup and erased again."
+                )
             except ApplicationError as error:
-                self.stderr.write(f"Somebody who was erased is back: {person.email}. {error.message}")
+                self.stderr.write(f"Could not erase restored user {person.email}. {error.message}")
         return messages
 
     def _confirm_overwrite(self, organisation_names: list[str], is_confirmed: bool) -> None:
         if is_confirmed:
             return
-        prompt_text = f"This replaces everything of {', '.join(organisation_names)}. Type yes to go on: "
+        prompt_text = f"This will replace all data for {', '.join(organisation_names)}. Type yes to continue: "
         if not ask_confirmation(prompt_text):
             raise CommandError("Nothing was changed.")
 

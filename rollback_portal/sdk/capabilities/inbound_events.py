@@ -21,7 +21,7 @@ class SupportsSocketEvents(Protocol):
     """Optional capability, detected with `isinstance`: receive events over an outbound socket."""
 
     def has_line(self, access: ConnectionConfig) -> bool:
-        """Say whether this connection is set up for it."""
+        """Return whether this connection is configured to receive events over a socket."""
 
     def listen(
         self, access: ConnectionConfig, handle_delivery: DeliveryHandler, should_continue: ShouldContinue

@@ -75,15 +75,16 @@ def diff_variables(before: Sequence[Variable], after: Sequence[Variable]) -> lis
     for name in sorted(old_by_name | new_by_name):
         old, new = old_by_name.get(name), new_by_name.get(name)
         if old is None and new is not None:
-            differences.append(VariableChange(name, ADDED, "", new.fingerprint, new.changed_at))
+            differences.append(VariableChange(name, ADDED, after=new.fingerprint, changed_at=new.changed_at))
         elif new is None and old is not None:
-            differences.append(VariableChange(name, REMOVED, old.fingerprint, ""))
+            differences.append(VariableChange(name, REMOVED, before=old.fingerprint))
         elif old and new and _has_changed(old, new):
             differences.append(VariableChange(name, CHANGED, old.fingerprint, new.fingerprint, new.changed_at))
     return differences
 
 
 def _has_changed(old: Variable, new: Variable) -> bool:
+    """Compare fingerprints if both values are readable, otherwise change times. An unknown time counts as changed."""
     if old.readable and new.readable:
         return old.fingerprint != new.fingerprint
     return old.changed_at is None or old.changed_at != new.changed_at

@@ -44,7 +44,7 @@ def extract_ca_pem(text: str) -> str:
     if kubeconfig_cas := set(re.findall(r"certificate-authority-data\W+([A-Za-z0-9+/=]+)", text)):
         if len(kubeconfig_cas) > 1:
             raise InvalidCertificateError(
-                "This kubeconfig file names several clusters. Copy the certificate of one of them."
+                "This kubeconfig file contains several clusters. Paste the certificate of a single cluster."
             )
         text = kubeconfig_cas.pop()
     if PEM_HEADER not in text:
@@ -57,12 +57,12 @@ def extract_ca_pem(text: str) -> str:
             ssl.create_default_context(cadata=pem_certificates[-1])
         except (binascii.Error, ssl.SSLError):
             raise InvalidCertificateError(
-                "The certificate is damaged or not whole. Copy it again from BEGIN to END."
+                "The certificate is invalid or incomplete. Paste it again, including the BEGIN and END lines."
             ) from None
     if not pem_certificates:
         raise InvalidCertificateError(
-            "The text given as certificate holds none. It is the cluster's ca.crt, which begins with "
-            "BEGIN CERTIFICATE, or certificate-authority-data from a kubeconfig file."
+            "No certificate found. Paste the cluster's ca.crt (starting with BEGIN CERTIFICATE) or the "
+            "certificate-authority-data value from a kubeconfig file."
         )
     return "".join(pem_certificates)
 

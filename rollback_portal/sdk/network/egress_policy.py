@@ -78,8 +78,8 @@ def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
         return addresses
     if cached and all(getattr(error, "errno", None) == socket.EAI_AGAIN for error in errors):
         return cached
-    reason = errors[0] if errors else f"no answer within {seconds:g} seconds"
-    raise UnknownHostError(f"The name {host} could not be resolved ({reason}).")
+    reason = errors[0] if errors else f"timed out after {seconds:g} seconds"
+    raise UnknownHostError(f"Could not resolve host {host} ({reason}).")
 
 
 _dns_cache: dict[str, tuple[list[IPAddress], float]] = {}
@@ -127,7 +127,9 @@ def parse_policy(allowlist: str) -> EgressPolicy:
             continue
         host, colon, port = entry.rpartition(":")
         if not colon or not host or not port.isdecimal() or not 0 < int(port) < 65536:
-            raise ValueError(f"OUTBOUND_ALLOW has the entry “{entry}”; write host:port or a network like 10.0.0.0/8.")
+            raise ValueError(
+                f"Invalid OUTBOUND_ALLOW entry “{entry}”: expected host:port or a CIDR range such as 10.0.0.0/8."
+            )
         endpoints.append((host.strip("[]").lower(), int(port)))
     return EgressPolicy(tuple(endpoints), tuple(networks))
 
@@ -186,11 +188,11 @@ def resolve(
         return allowlisted
     if not (addresses or resolved_by_proxy) or not all(is_public(address) for address in addresses):
         raise AddressNotAllowedError(
-            f"Address not allowed: {host} is not on the public internet. The operator of this installation "
-            f"can open it with OUTBOUND_ALLOW={host}:{port}."
+            f"Address not allowed: {host} is not a public host. The portal operator can allow it with "
+            f"OUTBOUND_ALLOW={host}:{port}."
         )
     if public_ports is not None and port not in public_ports:
-        raise AddressNotAllowedError(f"Address not allowed: port {port} may not be used here.")
+        raise AddressNotAllowedError(f"Address not allowed: port {port} is blocked.")
     return addresses
 
 
@@ -205,22 +207,22 @@ def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) ->
     """Return the host and port of a URL. Raises AddressNotAllowedError for other schemes or unusual syntax."""
     if not url.isascii() or re.search(r"[\x00-\x20\x7f\\]", url):
         raise AddressNotAllowedError(
-            "Address not allowed: it may hold only plain ASCII characters, no spaces and no “\\”."
+            "Address not allowed: the URL must contain only ASCII characters, without spaces or backslashes."
         )
     if "#" in url:
-        raise AddressNotAllowedError("Address not allowed: leave out the part from “#” on.")
+        raise AddressNotAllowedError("Address not allowed: the URL must not contain a fragment (“#”).")
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError:
-        raise AddressNotAllowedError("Address not allowed: it is not a complete web address.") from None
+        raise AddressNotAllowedError("Address not allowed: the URL is malformed.") from None
     if parts.scheme not in schemes or not url.lower().startswith(f"{parts.scheme}://"):
         allowed_prefixes = " or ".join(f"{scheme}://" for scheme in schemes)
-        raise AddressNotAllowedError(f"Address not allowed: it must begin with {allowed_prefixes}.")
+        raise AddressNotAllowedError(f"Address not allowed: the URL must start with {allowed_prefixes}.")
     if "@" in parts.netloc:
-        raise AddressNotAllowedError("Address not allowed: it may not carry a user name or password.")
+        raise AddressNotAllowedError("Address not allowed: the URL must not contain a username or password.")
     if port == 0:
-        raise AddressNotAllowedError("Address not allowed: 0 is not a port.")
+        raise AddressNotAllowedError("Address not allowed: 0 is not a valid port.")
     return normalize_host(parts.hostname or ""), port or DEFAULT_PORTS[parts.scheme]
 
 
@@ -232,11 +234,11 @@ def normalize_host(host: str) -> str:
     labels = host.split(".")
     if len(host) > 253 or not all(_HOST_LABEL_RE.match(label) for label in labels):
         raise AddressNotAllowedError(
-            "Address not allowed: the host name may hold only letters, digits and hyphens between dots "
-            "(write an international name in its xn-- form)."
+            "Address not allowed: the hostname must contain only letters, digits, hyphens and dots. Use "
+            "Punycode (xn--) for international domain names."
         )
     if _NUMERIC_LABEL_RE.match(labels[-1]):
-        raise AddressNotAllowedError("Address not allowed: write an IP address as four plain decimal numbers.")
+        raise AddressNotAllowedError("Address not allowed: IPv4 addresses must use dotted decimal notation.")
     return host
 
 
@@ -246,7 +248,7 @@ def _parse_ip_literal(host: str) -> IPAddress | None:
         try:
             return ipaddress.IPv6Address(host) if "%" not in host else _reject_zone_id()
         except ValueError:
-            raise AddressNotAllowedError("Address not allowed: it is not a valid IPv6 address.") from None
+            raise AddressNotAllowedError("Address not allowed: invalid IPv6 address.") from None
     try:
         return ipaddress.IPv4Address(host)
     except ValueError:
@@ -254,4 +256,4 @@ def _parse_ip_literal(host: str) -> IPAddress | None:
 
 
 def _reject_zone_id() -> IPAddress:
-    raise AddressNotAllowedError("Address not allowed: an IPv6 address may not name a network interface.")
+    raise AddressNotAllowedError("Address not allowed: IPv6 zone IDs are not supported.")

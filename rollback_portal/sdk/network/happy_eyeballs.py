@@ -25,7 +25,7 @@ def connect_first(dial: Dial, addresses: Sequence[Address], timeout_seconds: flo
         return dial(addresses[0])
     deadline, untried_addresses = time.monotonic() + timeout_seconds, interleave_families(addresses)
     attempts = _ConnectionAttempts(dial)
-    error: Exception = httpcore.ConnectTimeout("no address answered in time")
+    error: Exception = httpcore.ConnectTimeout("connection timed out")
     while (untried_addresses or attempts.pending_count) and (seconds_remaining := deadline - time.monotonic()) > 0:
         if untried_addresses:
             attempts.start(untried_addresses.pop(0))

@@ -49,7 +49,7 @@ def get_proxy_for(host: str, port: int) -> Proxy | None:
     except ValueError:
         proxy_host, proxy_port = None, None
     if url_parts.scheme not in DEFAULT_PORTS or not proxy_host:
-        raise httpcore.ConnectError("HTTPS_PROXY must be an address such as http://proxy.example:3128")
+        raise httpcore.ConnectError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
     credentials = f"{unquote(url_parts.username or '')}:{unquote(url_parts.password or '')}"
     basic_auth = base64.b64encode(credentials.encode()).decode() if url_parts.username else ""
     return Proxy(proxy_host, proxy_port or DEFAULT_PORTS[url_parts.scheme], url_parts.scheme == "https", basic_auth)
@@ -75,10 +75,10 @@ def open_tunnel(
         response_head += byte
         if not byte or len(response_head) > MAX_RESPONSE_BYTES:
             stream.close()
-            raise httpcore.ConnectError(f"{proxy.name} did not answer as a proxy does")
+            raise httpcore.ConnectError(f"{proxy.name} returned an invalid CONNECT response")
     status = response_head.split(b"\r\n")[0].decode("ascii", "replace").partition(" ")[2]
     if not status.startswith("2"):
         stream.close()
-        advice = "; HTTPS_PROXY needs its user name and password" if status.startswith("407") else ""
-        raise httpcore.ConnectError(f"{proxy.name} refused the connection: {status[:80]}{advice}")
+        advice = "; add the proxy username and password to HTTPS_PROXY" if status.startswith("407") else ""
+        raise httpcore.ConnectError(f"{proxy.name} rejected the connection: {status[:80]}{advice}")
     return stream

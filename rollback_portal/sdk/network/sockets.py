@@ -18,11 +18,11 @@ def open_websocket_socket(url: str, provider_name: str) -> socket.socket:
     """Open a socket to a ws:// or wss:// URL, with TLS for wss. Raises `NotSentError`."""
     secure = url.startswith("wss://")
     if not secure and not url.startswith("ws://"):
-        raise NotSentError(f"{provider_name} named an address that is no WebSocket. Nothing was sent.")
+        raise NotSentError(f"{provider_name} provided an invalid WebSocket URL. Nothing was sent.")
     try:
         host, port = egress_policy.parse_host_and_port(f"http{url.removeprefix('ws')}")
     except egress_policy.AddressNotAllowedError as error:
-        raise NotSentError(f"{provider_name} was not called: {error}") from None
+        raise NotSentError(f"Could not connect to {provider_name}. {error}") from None
     return open_socket(host, port, provider_name, secure=secure)
 
 
@@ -37,10 +37,10 @@ def open_socket(
         if secure:
             stream = stream.start_tls(certificates.create_ssl_context(), host, timeout)
     except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError) as policy_error:
-        raise NotSentError(f"{provider_name} was not called: {policy_error}") from None
+        raise NotSentError(f"Could not connect to {provider_name}. {policy_error}") from None
     except (httpcore.NetworkError, httpcore.TimeoutException, OSError) as error:
         raise NotSentError(
-            f"{provider_name} could not be reached at {host}:{port} ({error or type(error).__name__})."
+            f"Could not connect to {provider_name} at {host}:{port} ({error or type(error).__name__})."
         ) from None
     finally:
         transport.current_exchange.reset(token)

@@ -40,7 +40,7 @@ class Exchange:
         """Return the timeout for one operation. Raises `timeout_error` if the deadline has passed."""
         seconds_left = self.deadline - time.monotonic()
         if seconds_left <= 0:
-            raise timeout_error("the exchange took too long")
+            raise timeout_error("request deadline exceeded")
         return seconds_left if max_seconds is None else min(max_seconds, seconds_left)
 
     def begin_sending(self) -> None:
@@ -54,7 +54,7 @@ class Exchange:
         try:
             return self.permit()
         except Exception:
-            logger.exception("Whether a request may be sent could not be found out; it is not sent.")
+            logger.exception("The permit check failed, so the request was not sent.")
             return False
 
 

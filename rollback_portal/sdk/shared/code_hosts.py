@@ -8,9 +8,9 @@ from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Pa
 
 CODE_ROLE = "code"
 DEPLOYMENT_STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
-OPTIONAL_BRANCH_PARAMETER = Parameter("branch", "Branch", required=False, help="The connection's branch when empty.")
+OPTIONAL_BRANCH_PARAMETER = Parameter("branch", "Branch", required=False, help="Defaults to the connection's branch.")
 OPTIONAL_COMMIT_PARAMETER = Parameter(
-    "commit", "Commit", required=False, help="Its SHA: the newest one of the branch when empty."
+    "commit", "Commit", required=False, help="Commit SHA. Defaults to the latest commit on the branch."
 )
 
 
@@ -39,38 +39,38 @@ def build_code_host_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
 def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, Check, Check]:
     """Return the checks that every code host supports: workflow run, commit status and deployment."""
     workflow = Parameter("workflow", "Workflow", help=terms.workflow_help)
-    environment = Parameter("environment", "Environment", help=f"As {terms.name} calls it, such as production.")
+    environment = Parameter("environment", "Environment", help=f"Environment name in {terms.name}, such as production.")
     deployed_commit = Parameter(
-        "commit", "Commit", required=False, help="Its SHA: whatever was deployed last when empty."
+        "commit", "Commit", required=False, help="Commit SHA. Defaults to the last deployed commit."
     )
     return (
         Check(
             "workflow_run",
-            "A workflow run ended well",
+            "Workflow run succeeded",
             (workflow, OPTIONAL_BRANCH_PARAMETER, OPTIONAL_COMMIT_PARAMETER),
             roles=(CODE_ROLE,),
         ),
         Check(
             "commit_status",
-            "All checks of a commit passed",
+            "Commit checks passed",
             (OPTIONAL_BRANCH_PARAMETER, OPTIONAL_COMMIT_PARAMETER),
             roles=(CODE_ROLE,),
         ),
-        Check("deployment", "A deployment succeeded", (environment, deployed_commit), roles=(CODE_ROLE,)),
+        Check("deployment", "Deployment succeeded", (environment, deployed_commit), roles=(CODE_ROLE,)),
     )
 
 
 def _build_create_branch_action(terms: CodeHostTerms) -> Action:
     return Action(
         name="create_branch",
-        title="Branch from a tag",
+        title="Create a branch from a tag",
         parameters=(
-            Parameter("branch", "New branch", help="Such as hotfix/PP-12 or rollback/to-v1.2.3."),
-            Parameter("source", "Tag or commit", help="A tag, or a commit's SHA."),
+            Parameter("branch", "New branch", help="For example, hotfix/PP-12 or rollback/to-v1.2.3."),
+            Parameter("source", "Tag or commit", help="Tag name or commit SHA."),
         ),
         risk=Risk.SAFE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo=f"Delete the branch in {terms.name} when nothing on it is needed.",
+        undo=f"Delete the branch in {terms.name} if it is no longer needed.",
         usual_seconds=2,
         gives_up_seconds=60,
         roles=(CODE_ROLE,),
@@ -82,29 +82,34 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     keep = replace(
         create,
         name="keep_branch",
-        title="Keep a branch as it is now",
+        title="Back up a branch",
         parameters=(OPTIONAL_BRANCH_PARAMETER,),
-        undo=f"Delete the kept branch in {terms.name} once nobody needs it.",
+        undo=f"Delete the backup branch in {terms.name} when it is no longer needed.",
     )
     restore = replace(
         create,
         name="restore_branch",
-        title="Make a branch with the state of an earlier commit",
+        title="Create a branch that restores an earlier commit",
         parameters=(
             Parameter(
-                "branch", "New branch", help=f"Such as rollback/to-v1.2.3; open a {terms.request_noun} for it next."
+                "branch",
+                "New branch",
+                help=f"For example, rollback/to-v1.2.3. Open a {terms.request_noun} for this branch in a later step.",
             ),
-            Parameter("commit", "Commit or tag", help="Whose files it shall have: everything after it is taken back."),
+            Parameter("commit", "Commit or tag", help="Commit to restore. All later changes are reverted."),
         ),
         usual_seconds=4,
     )
     reset = Action(
         name="reset_branch",
-        title="Set a branch back by force",
-        parameters=(Parameter("commit", "Commit or tag", help="Where the branch shall be."), OPTIONAL_BRANCH_PARAMETER),
+        title="Force-reset a branch",
+        parameters=(
+            Parameter("commit", "Commit or tag", help="Commit or tag to reset the branch to."),
+            OPTIONAL_BRANCH_PARAMETER,
+        ),
         risk=Risk.DESTRUCTIVE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo="Set the branch to the commit of the kept branch by force.",
+        undo="Force-reset the branch to the head of the backup branch.",
         usual_seconds=3,
         gives_up_seconds=60,
         lost="The commits of the branch after the chosen one; only the kept branch still has them.",
@@ -122,9 +127,9 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         name="open_pull_request",
         title=f"Open a {noun}",
         parameters=(
-            Parameter("branch", "Branch", help="Which is to be merged into the connection's branch."),
+            Parameter("branch", "Branch", help="Source branch to merge into the connection's branch."),
             Parameter("title", "Title"),
-            Parameter("text", "Text", required=False),
+            Parameter("text", "Description", required=False),
         ),
         idempotency_class=IdempotencyClass.FINDABLE,
         undo=f"Close the {noun} in {terms.name}.",
@@ -133,24 +138,34 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     revert_action = replace(
         open_action,
         name="revert_pull_request",
-        title=f"Open a {noun} that reverts another",
-        parameters=(Parameter("pull_request", title, kind="number", help="Number of the merged one."),),
+        title=f"Revert a {noun}",
+        parameters=(Parameter("pull_request", title, kind="number", help="Number of the merged request to revert."),),
         usual_seconds=5,
     )
     merge_action = Action(
         name="merge_pull_request",
         title=f"Merge a {noun}",
         parameters=(
-            Parameter("pull_request", title, kind="number", required=False, help="Its number, or one of these:"),
-            Parameter("branch", "Branch", required=False, help="The branch that it comes from."),
             Parameter(
-                "reverts", "Reverted one", kind="number", required=False, help="The number of the one it reverts."
+                "pull_request",
+                title,
+                kind="number",
+                required=False,
+                help="Request number. Alternatively, use one of the next two fields.",
             ),
-            Parameter("method", "Method", kind="choice", required=False, choices=("merge", "squash", "rebase")),
+            Parameter("branch", "Branch", required=False, help="Source branch of the request."),
+            Parameter(
+                "reverts",
+                "Reverted request",
+                kind="number",
+                required=False,
+                help="Number of the request being reverted.",
+            ),
+            Parameter("method", "Merge method", kind="choice", required=False, choices=("merge", "squash", "rebase")),
         ),
         risk=Risk.DISRUPTIVE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo=f"Revert the {noun} by another one.",
+        undo=f"Revert the {noun}.",
         usual_seconds=4,
         gives_up_seconds=3600,  # a merge queue runs its checks first
         changes_release=True,
@@ -162,16 +177,16 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
 def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     dispatch = Action(
         name="dispatch_workflow",
-        title="Run a workflow and follow it",
+        title="Run a workflow and wait for the result",
         parameters=(
             Parameter("workflow", "Workflow", help=terms.workflow_help),
             Parameter("inputs", "Inputs", kind="json", required=False, help=terms.inputs_help),
-            Parameter("ref", "Branch or tag", required=False, help="The connection's branch when empty."),
-            Parameter("marker_input", "Input for our marker", required=False, help=terms.marker_input_help),
+            Parameter("ref", "Branch or tag", required=False, help="Defaults to the connection's branch."),
+            Parameter("marker_input", "Marker input", required=False, help=terms.marker_input_help),
         ),
         risk=Risk.DISRUPTIVE,
         idempotency_class=IdempotencyClass.FINDABLE,
-        undo="What the workflow did stays; run the workflow that undoes it.",
+        undo="The workflow's changes remain. Run a workflow that reverses them.",
         usual_seconds=120,
         gives_up_seconds=3600,
         settle_seconds=10,
@@ -181,7 +196,7 @@ def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     dispatch_unmarked = replace(
         dispatch,
         name="dispatch_unmarked",
-        title="Run a workflow that does not know our marker",
+        title="Run a workflow without a marker input",
         parameters=dispatch.parameters[:3],
         idempotency_class=IdempotencyClass.UNREPEATABLE,
         max_attempts=1,
@@ -189,14 +204,14 @@ def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     deployment_status = replace(
         _build_create_branch_action(terms),
         name="deployment_status",
-        title="Set the status of a deployment",
+        title="Set deployment status",
         parameters=(
-            Parameter("environment", "Environment", help=f"As {terms.name} calls it, such as production."),
+            Parameter("environment", "Environment", help=f"Environment name in {terms.name}, such as production."),
             Parameter("state", "State", kind="choice", choices=DEPLOYMENT_STATES),
-            Parameter("commit", "Commit", required=False, help="Its SHA: whatever was deployed last when empty."),
-            Parameter("text", "Text", required=False, help=terms.text_limit_help),
+            Parameter("commit", "Commit", required=False, help="Commit SHA. Defaults to the last deployed commit."),
+            Parameter("text", "Description", required=False, help=terms.text_limit_help),
         ),
-        undo="Set the former state.",
+        undo="Restore the previous status.",
     )
     return dispatch, dispatch_unmarked, deployment_status
 
@@ -218,7 +233,7 @@ def _build_freeze_actions() -> tuple[Action, ...]:
     lift = replace(
         freeze,
         name="lift_freeze",
-        title="Lift the freeze of a branch",
+        title="Lift a branch freeze",
         undo="Freeze the branch again.",
         inverse="freeze",
     )

@@ -33,14 +33,14 @@ def read_restore_prerequisite(read: Callable[[], T]) -> T:
 
 
 def format_compact_duration(seconds: float) -> str:
-    """Format a duration in its two largest units, such as "2 h 5 min"."""
+    """Format a duration in its two largest units, such as "2h 5m"."""
     total_seconds = max(int(seconds), 0)
     parts = [
         (total_seconds // 86400, "d"),
         (total_seconds // 3600 % 24, "h"),
-        (total_seconds // 60 % 60, "min"),
+        (total_seconds // 60 % 60, "m"),
         (total_seconds % 60, "s"),
     ]
     while len(parts) > 1 and not parts[0][0]:
         parts.pop(0)
-    return " ".join(f"{amount} {unit}" for amount, unit in parts[:2] if amount) or "0 s"
+    return " ".join(f"{amount}{unit}" for amount, unit in parts[:2] if amount) or "0s"

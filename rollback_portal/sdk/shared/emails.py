@@ -19,16 +19,16 @@ MAX_EMAIL_SUBJECT_LENGTH = 255  # most email clients truncate longer ones
 CONTROL_CHARACTER_RE = re.compile(r"[\x00-\x1f\x7f\x85\u2028\u2029]")
 UNSUBSCRIBE_URL_RE = re.compile(r"https?://[!-;=?-~]+")  # header-safe: no spaces or angle brackets
 EMAIL_PARAMETERS = (
-    Parameter("to", "To", kind="list", help="At most 100 addresses; each gets a mail of its own."),
+    Parameter("to", "To", kind="list", help="Up to 100 email addresses. Each recipient gets a separate email."),
     Parameter("subject", "Subject"),
     Parameter("text", "Text"),
-    Parameter("html", "HTML", required=False, help="Besides the text, for readers that show it."),
+    Parameter("html", "HTML", required=False, help="HTML version of the message, sent along with the plain text."),
     Parameter(
         "unsubscribe",
-        "Where each leaves",
+        "Unsubscribe URLs",
         kind="list",
         required=False,
-        help="For each address of “To” a web address that ends these mails. Mail programs offer it as a button.",
+        help="One URL for each recipient in “To”. Email clients use it for their unsubscribe button.",
     ),
 )
 
@@ -93,32 +93,32 @@ def build_unsubscribe_headers(url: str) -> dict[str, str]:
 
 def build_unsubscribe_footer(url: str) -> str:
     """Return a plain-text footer with the unsubscribe URL, for clients without an unsubscribe button."""
-    return f"\n\n-- \nChange or end these mails:\n{url}\n"
+    return f"\n\n-- \nManage your subscription or unsubscribe:\n{url}\n"
 
 
 def _validate_recipients(recipients: Sequence[str]) -> list[str]:
     if not recipients:
-        return ["“to” names nobody."]
+        return ["“to” must contain at least one recipient."]
     invalid = [
-        sanitise_text(recipient) or "an empty one" for recipient in recipients if parse_email_address(recipient) is None
+        sanitise_text(recipient) or "(empty)" for recipient in recipients if parse_email_address(recipient) is None
     ]
-    errors = [f"“{recipient}” is not a mail address." for recipient in invalid]
+    errors = [f"“{recipient}” is not a valid email address." for recipient in invalid]
     if len(deduplicate_recipients(recipients)) > MAX_EMAIL_RECIPIENTS:
-        errors.append(f"“to” names more than {MAX_EMAIL_RECIPIENTS} addresses, the most that are mailed at once.")
+        errors.append(f"“to” exceeds the limit of {MAX_EMAIL_RECIPIENTS} recipients.")
     return errors
 
 
 def _validate_unsubscribe_urls(recipients: Sequence[str], urls: Sequence[str]) -> list[str]:
     if urls and len(urls) != len(recipients):
-        return ["“unsubscribe” needs one web address for each address of “to”."]
+        return ["“unsubscribe” must contain one URL for each recipient in “to”."]
     if all(UNSUBSCRIBE_URL_RE.fullmatch(url) for url in urls):
         return []
-    return ["“unsubscribe” holds something that is no web address."]
+    return ["“unsubscribe” contains an invalid URL."]
 
 
 def _validate_subject(subject: str) -> list[str]:
     if CONTROL_CHARACTER_RE.search(subject):
-        return ["“subject” has a line break or another control character, which a mail's header may not have."]
+        return ["“subject” must not contain line breaks or other control characters."]
     if len(subject) > MAX_EMAIL_SUBJECT_LENGTH:
-        return [f"“subject” is longer than {MAX_EMAIL_SUBJECT_LENGTH} characters."]
+        return [f"“subject” must be at most {MAX_EMAIL_SUBJECT_LENGTH} characters."]
     return []

@@ -37,19 +37,21 @@ MIGRATION_ROWS_QUERY = sql.SQL(  # omits columns that hold whole scripts
 )
 
 MIGRATION_PARAMETER = Parameter(
-    "migration", "Migration", help="As the database names it: 20250118_split_view, shop.0003_carts."
+    "migration",
+    "Migration",
+    help="Name in the migration history table, such as 20250118_split_view or shop.0003_carts.",
 )
-MIGRATION_APPLIED_CHECK = Check("migration_applied", "The database holds a migration", (MIGRATION_PARAMETER,))
+MIGRATION_APPLIED_CHECK = Check("migration_applied", "Migration is applied", (MIGRATION_PARAMETER,))
 MIGRATION_REVERTED_CHECK = Check(
     "migration_taken_back",
-    "The database no longer holds a migration",
+    "Migration is reverted",
     (
         MIGRATION_PARAMETER,
         Parameter(
             "newest",
-            "Newest revision afterwards",
+            "Expected head revision",
             required=False,
-            help="Only for Alembic, whose table names no other one.",
+            help="Alembic only, because it stores just the head revision.",
         ),
     ),
 )
@@ -63,7 +65,7 @@ def run_migration_check(run_query: QueryFunction, check_name: str, params: Mappi
     ]
     if not tables:
         return unknown_result(
-            "The database has none of these tables, or its role may not read them: "
+            "No migration history table found, or the database role cannot read it. Supported tables: "
             f"{', '.join(MIGRATION_NAME_FORMATS)}."
         )
     applied = is_migration_applied(
@@ -73,11 +75,10 @@ def run_migration_check(run_query: QueryFunction, check_name: str, params: Mappi
     migration = sanitise_text(str(params["migration"]))
     if applied is None:
         return unknown_result(
-            f"{table_names} names only the newest revision, so whether {migration} was taken back is not known. "
-            "Name in "
-            "“newest” the revision that is the newest afterwards."
+            f"Could not determine whether {migration} was reverted: {table_names} stores only the head "
+            "revision. Set “newest” to the expected head revision."
         )
-    message = f"{table_names} {'holds' if applied else 'does not hold'} {migration}."
+    message = f"{migration} is {'applied' if applied else 'not applied'} according to {table_names}."
     passed = applied is (check_name == MIGRATION_APPLIED_CHECK.name)
     return CheckResult(passed, message, (("done" if passed else "failed", message),), as_of=datetime.now(UTC))
 
@@ -95,6 +96,7 @@ def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision
 
 
 def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
+    """Return whether one row of a migration history table shows that `migration` is applied."""
     if record.get("rolled_back_at"):  # Prisma keeps rolled-back rows
         return False
     version = str(record.get("version"))

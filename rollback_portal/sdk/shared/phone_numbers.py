@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-PHONE_NUMBER_FORMAT_HINT = "Write it with its country, such as +49 170 1234567."
+PHONE_NUMBER_FORMAT_HINT = "Include the country code, for example +49 170 1234567."
 _TRUNK_PREFIX_RE = re.compile(r"\(0\)")  # as in +49 (0)170; domestic calls only
 _SEPARATOR_RE = re.compile(r"[\s().\-/\u00a0\u2010-\u2015]+")
 _E164_RE = re.compile(r"\+[1-9][0-9]{6,14}")

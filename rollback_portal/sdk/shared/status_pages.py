@@ -33,7 +33,7 @@ class StatusPageProvider(Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that notifications already sent to subscribers cannot be recalled."""
-        return ("What the status page told its subscribers has been told.",)
+        return ("Notifications already sent to status page subscribers cannot be recalled.",)
 
 
 def read_status_page_prerequisite(read: Callable[[], T]) -> T:
@@ -54,13 +54,14 @@ def _validate_parameters(parameters: Mapping[str, Any], states: Collection[str])
     errors = []
     for name, max_length in MAX_STATUS_PAGE_TEXT_LENGTHS.items():
         if len(parameters.get(name) or "") > max_length:
-            errors.append(f"“{name}” is longer than {max_length} characters.")
+            errors.append(f"“{name}” must be at most {max_length} characters.")
     components = parameters.get("components")
     if components is not None and not isinstance(components, dict):
         return [*errors, "“components” must map names to states."]
     for name, state in (components or {}).items():
         if state not in states:
             errors.append(
-                f"“{sanitise_text(name)}” cannot be “{sanitise_text(state)}”, only one of: {', '.join(states)}."
+                f"Invalid state “{sanitise_text(state)}” for “{sanitise_text(name)}”: expected one of "
+                f"{', '.join(states)}."
             )
     return errors

@@ -25,7 +25,7 @@ class TrackerHelpTexts:
     status: str
     first_status: str
     labels: str
-    text: str = "In Markdown."
+    text: str = "Markdown is supported."
 
 
 def build_tracker_actions(
@@ -42,7 +42,7 @@ def build_tracker_actions(
     issue = Parameter("issue", "Issue", help=help_texts.issue)
     create = Action(
         name="create_issue",
-        title="Make an issue",
+        title="Create an issue",
         parameters=(
             Parameter("title", "Title"),
             Parameter("description", "Description", required=False, help=help_texts.text),
@@ -63,23 +63,23 @@ def build_tracker_actions(
         create,
         name="comment",
         title="Comment on an issue",
-        parameters=(issue, Parameter("body", "Text", help=help_texts.text)),
-        undo=f"Delete the comment in {help_texts.name}; people may have been notified.",
+        parameters=(issue, Parameter("body", "Comment", help=help_texts.text)),
+        undo=f"Delete the comment in {help_texts.name}. Notifications may already have been sent.",
     )
     link = replace(
         create,
         name="link",
-        title="Link an issue to an address",
-        parameters=(issue, Parameter("url", "Address"), Parameter("title", "Title")),
+        title="Add a link to an issue",
+        parameters=(issue, Parameter("url", "URL"), Parameter("title", "Title")),
         undo=f"Delete the link in {help_texts.name}.",
     )
     set_status = replace(
         create,
         name=SET_ISSUE_STATUS_ACTION,
-        title="Change the status of an issue",
+        title="Set issue status",
         parameters=(issue, Parameter("status", "Status", help=help_texts.status)),
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo="Set the former status.",
+        undo="Restore the previous status.",
         inverse=SET_ISSUE_STATUS_ACTION,
         reversibility=Reversibility.AUTOMATIC,
     )
@@ -92,7 +92,7 @@ def build_issue_status_check(help_texts: TrackerHelpTexts, roles: tuple[str, ...
         Parameter("issue", "Issue", help=help_texts.issue),
         Parameter("status", "Status", help=help_texts.status),
     )
-    return Check("issue_status", "An issue has a status", parameters, roles=roles)
+    return Check("issue_status", "Issue has the expected status", parameters, roles=roles)
 
 
 def build_issue_status_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -106,8 +106,8 @@ def build_issue_status_inverse(call: ActionCall, baseline: Observation) -> Actio
 def describe_lasting_tracker_effects(call: ActionCall, tracker_name: str) -> Sequence[str]:
     """Return warnings about effects that remain in the tracker after a rollback is undone."""
     if call.action == SET_ISSUE_STATUS_ACTION:
-        return ("The history of the issue shows both changes.",)
-    return (f"What was written in {tracker_name} stays there; people may have been notified.",)
+        return ("Both status changes remain in the issue history.",)
+    return (f"Content added to {tracker_name} is not removed, and notifications may already have been sent.",)
 
 
 def is_http_url(url: Any) -> bool:
