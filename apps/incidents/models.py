@@ -90,7 +90,11 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         internal: bool = True,
     ) -> "IncidentQuerySet":
         """Apply the given filters. `state` may be `active`. Summaries are searched only if `internal`."""
-        incidents = self.active() if state == "active" else self.filter(state=state) if state else self
+        incidents = self
+        if state == "active":
+            incidents = incidents.active()
+        elif state:
+            incidents = incidents.filter(state=state)
         incidents = incidents.filter(severity=severity) if severity else incidents
         incidents = incidents.filter(service__slug=service) if service else incidents
         for term in (query or "").split()[:8]:

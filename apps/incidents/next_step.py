@@ -170,6 +170,7 @@ def get_triage_context(organisation_id: UUID, form_data: Mapping[str, Any]) -> d
 
 
 def _get_default_step(incident: Incident, person: Person | None, rollback_target: Deployment | None) -> NextStep:
+    """Return the next step when no provider supplies one: resolve, choose a rollback target or propose a rollback."""
     current_health = get_health(incident.environment)
     if incident.state == IncidentState.RESOLVED:
         return _get_resolved_step(incident, person, current_health)
@@ -177,37 +178,38 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
         health_text = (
             f"{current_health.text}."
             if current_health.text
-            else "Nobody measures whether requests succeed: look for yourself."
+            else "No health data is available. Verify the service manually."
         )
         return _restrict_to_permitted(
             person,
             DECLARE,
             incident,
             NextStep(
-                "Watch, then resolve",
-                f"The rollback is done. {health_text} Resolve when it has stayed in order.",
+                "Monitor the recovery",
+                f"Rollback complete. {health_text} Resolve the incident once the service has stayed healthy.",
                 "monitoring",
                 url=f"{incident.get_absolute_url()}#resolve",
-                action="Resolve the incident",
+                action="Resolve incident",
             ),
         )
     if rollback_target is None:
         return NextStep(
-            "No rollback target is known",
-            f"{explain_no_target(incident.environment)} Mark one as known good, or roll forward with a fix.",
+            "No rollback target",
+            f"{explain_no_target(incident.environment)} Mark a release as known good, or roll forward with a fix.",
             "open",
             url=f"/services/{incident.service.slug}/",
-            action="Choose a known-good release",
+            action="Select a known-good release",
         )
     still_failing = incident.state == IncidentState.MONITORING
+    breach_text = f"{current_health.text}. " if current_health.breaches else ""
     return _restrict_to_permitted(
         person,
         PROPOSE,
         incident,
         NextStep(
-            "It still fails after the last change" if still_failing else "Nobody has proposed a rollback yet",
-            f"{f'{current_health.text}. ' if current_health.breaches else ''}{rollback_target.version} is known good. "
-            "The next page shows the plan and who approves it.",
+            "Still failing after the last change" if still_failing else "No rollback proposed yet",
+            f"{breach_text}{rollback_target.version} is known good. You can review the plan and approvers "
+            "before submitting.",
             "open",
             url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
             action=f"Propose rollback to {rollback_target.version}",
@@ -219,11 +221,11 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
 def _get_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
     """Report the service's current health, because resolving an incident does not repair anything."""
     if not current_health.breaches:
-        text = f"{current_health.text}." if current_health.text else "Nobody measures whether requests succeed."
+        text = f"{current_health.text}." if current_health.text else "No health data is available."
         return NextStep("Resolved", text, "resolved")
     declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
     step = NextStep(
-        "Resolved, and it fails now", f"{current_health.text}.", "open", url=declare_url, action="Declare an incident"
+        "Resolved, but currently failing", f"{current_health.text}.", "open", url=declare_url, action="Declare incident"
     )
     return _restrict_to_permitted(person, DECLARE, incident, step)
 

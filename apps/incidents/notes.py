@@ -57,7 +57,7 @@ def add_note(
     )
     may_lead(by, incident).raise_if_denied()
     if not text.strip():
-        raise InvalidInputError("Write the note first.", field="text")
+        raise InvalidInputError("Enter a note.", field="text")
     now = timezone.now()
     event_time = _clean_occurred_at(occurred_at, now)
     is_backdated = now - event_time > BACKDATING_TOLERANCE
@@ -86,11 +86,13 @@ def add_files(note: Note, *, by: Person, files: Sequence[UploadedAttachment]) ->
     note = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=note.pk)
     may_lead(by, note.incident).raise_if_denied()
     if note.author_id != by.pk:
-        raise ForbiddenError("Only who wrote a note can add files to it. Write one of your own.")
+        raise ForbiddenError("Only the author can attach files to this note. Add a new note instead.")
     if not files:
-        raise InvalidInputError("Send at least one file as “files”. Nothing was kept.", field="files")
+        raise InvalidInputError("Upload at least one file in the “files” field. Nothing was saved.", field="files")
     if note.attachments.count() + len(files) > MAX_FILES_PER_NOTE:
-        raise InvalidInputError(f"A note takes {MAX_FILES_PER_NOTE} files at most. Nothing was kept.", field="files")
+        raise InvalidInputError(
+            f"A note can have at most {MAX_FILES_PER_NOTE} attachments. Nothing was saved.", field="files"
+        )
     attachments = _store_files(note, files)
     names = ", ".join(attachment.name for attachment in attachments)
     file_details = [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]
@@ -107,7 +109,7 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
     note = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=note.pk)
     may_lead(by, note.incident).raise_if_denied()
     if note.author_id != by.pk:
-        raise ForbiddenError("Only who wrote a note can correct it. Write one of your own.")
+        raise ForbiddenError("Only the author can edit this note. Add a new note instead.")
     text = clean_text(text, "text", limit=MAX_NOTE_LENGTH)
     event_time = _clean_occurred_at(occurred_at, timezone.now()) if occurred_at else note.occurred_at
     if (text, event_time) == (note.text, note.occurred_at):
@@ -120,29 +122,32 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
 
 
 def _clean_occurred_at(occurred_at: datetime | None, now: datetime) -> datetime:
+    """Return the note's time: now by default, and capped at now to tolerate small clock differences."""
     if occurred_at is None:
         return now
     if occurred_at > now + BACKDATING_TOLERANCE:
-        raise InvalidInputError("This time is still to come. A note says what has happened.", field="occurred_at")
+        raise InvalidInputError("The time must not be in the future.", field="occurred_at")
     return min(validation.clean_timestamp(occurred_at, "occurred_at"), now)
 
 
 def _store_files(note: Note, files: Sequence[UploadedAttachment]) -> list[Attachment]:
     if len(files) > MAX_FILES_PER_NOTE:
-        raise InvalidInputError(f"A note takes {MAX_FILES_PER_NOTE} files at most. Nothing was kept.", field="files")
+        raise InvalidInputError(
+            f"A note can have at most {MAX_FILES_PER_NOTE} attachments. Nothing was saved.", field="files"
+        )
     stored_bytes = Attachment.objects.filter(note__incident=note.incident_id).aggregate(size=Sum("size"))["size"] or 0
     if files and stored_bytes + sum(len(file.content) for file in files) > MAX_BYTES_PER_INCIDENT:
-        raise InvalidInputError("The files of one incident may have 200 MB together. Nothing was kept.", field="files")
+        raise InvalidInputError("Attachments are limited to 200 MB per incident. Nothing was saved.", field="files")
     return [_store_file(note, file) for file in files]
 
 
 def _store_file(note: Note, file: UploadedAttachment) -> Attachment:
     name = sanitise_filename(file.name)
     if len(file.content) > MAX_FILE_BYTES:
-        raise InvalidInputError(f"“{name}” is larger than 10 MB. Nothing was kept.", field="files")
+        raise InvalidInputError(f"“{name}” exceeds the 10 MB limit. Nothing was saved.", field="files")
     file_type = detect_file_type(file.content)
     if file_type.rejection_reason:
-        raise InvalidInputError(f"“{name}” {file_type.rejection_reason}. Nothing was kept.", field="files")
+        raise InvalidInputError(f"“{name}” {file_type.rejection_reason}. Nothing was saved.", field="files")
     return Attachment.objects.create(
         organisation_id=note.organisation_id,
         note=note,

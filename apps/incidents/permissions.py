@@ -18,14 +18,15 @@ def may_declare(by: Actor, environment: Any = None) -> PermissionResult:
 
 
 def may_lead(by: Actor, incident: Incident) -> PermissionResult:
-    """Check whether `by` may change the incident's severity, state, lead and notes."""
+    """Check whether `by` may change the incident's severity, state, commander and notes."""
     return may(by, DECLARE, incident)
 
 
 def may_read_audit_log(request: Request) -> PermissionResult:
     """Check whether the requester may read the audit log. It is one hash chain, so access is all or nothing."""
     actor = getattr(request, "actor", None) or request.person
-    return may(actor, SEE_INTERNAL) if may(actor, SEE) else may(actor, SEE)
+    can_see_everything = may(actor, SEE)
+    return may(actor, SEE_INTERNAL) if can_see_everything else can_see_everything
 
 
 def can_see_internal(by: Actor, incident: Incident | None = None) -> bool:

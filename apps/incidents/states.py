@@ -40,12 +40,13 @@ def transition(incident: Incident, new_state: str) -> None:
         return
     current = S(incident.state)
     if current == S.RESOLVED:
-        raise ApplicationError("This incident is resolved already. Nothing was changed.", state=current.value)
+        raise ApplicationError("This incident is already resolved. Nothing was changed.", state=current.value)
     if current == S.ROLLING_BACK:
         raise ApplicationError(
-            "A rollback of this incident is under way. Nothing was changed. Let it end or cancel it first.",
+            "A rollback is in progress for this incident. Nothing was changed. Wait for it to finish or cancel it.",
             state=current.value,
         )
     raise ApplicationError(
-        f"This incident is {current.label.lower()}; it cannot become {S(new_state).label.lower()}.", state=current.value
+        f"Cannot change the incident state from {current.label.lower()} to {S(new_state).label.lower()}.",
+        state=current.value,
     )

@@ -126,6 +126,7 @@ def _render_topic(topic_name: str, key: Any, audience: str) -> HttpResponse:
 
 
 def _build_recheck(by: Principal, condition: Callable[[Person], bool]) -> Callable[[], bool]:
+    """Return a callback that reloads the user and re-evaluates `condition`. Service tokens are not rechecked."""
 
     def is_allowed() -> bool:
         if not isinstance(by, Person):

@@ -23,10 +23,10 @@ from apps.timeline.exceptions import InvalidInputError
 MAX_CLIENTS = 1000
 MAX_RESPONSE_MINUTES = 10_080  # one week
 DEFAULT_MEANINGS = {  # used unless the organisation defines its own
-    Severity.P0: "nothing works for anybody",
-    Severity.P1: "something important fails for many",
-    Severity.P2: "something fails for some",
-    Severity.P3: "a flaw that can wait",
+    Severity.P0: "complete outage for all users",
+    Severity.P1: "major functionality is down for many users",
+    Severity.P2: "partial impact on some users",
+    Severity.P3: "minor issue, not urgent",
 }
 
 
@@ -43,7 +43,7 @@ def list_severity_definitions(organisation_id: Any) -> list[SeverityMeaning]:
 
 
 def get_severity_choices(organisation_id: Any) -> list[tuple[str, str]]:
-    """Return form choices with labels like “P1 – High, answer within 15 min: a major feature fails.”"""
+    """Return form choices with labels like “P1 – High, respond within 15 min: a major feature fails.”"""
     return [
         (definition.severity, format_severity(definition)) for definition in list_severity_definitions(organisation_id)
     ]
@@ -51,12 +51,13 @@ def get_severity_choices(organisation_id: Any) -> list[tuple[str, str]]:
 
 def format_severity(definition: SeverityMeaning) -> str:
     """Format a severity definition on one line. The response time comes early because narrow fields truncate it."""
-    response_time = f"answer within {_format_minutes(definition.respond_minutes)}" if definition.respond_minutes else ""
-    prefix = ", ".join(filter(None, (definition.name, response_time)))
-    return (
-        f"{definition.severity} – "
-        f"{': '.join(filter(None, (prefix, definition.meaning or DEFAULT_MEANINGS[Severity(definition.severity)])))}"
+    response_time = (
+        f"respond within {_format_minutes(definition.respond_minutes)}" if definition.respond_minutes else ""
     )
+    prefix = ", ".join(filter(None, (definition.name, response_time)))
+    meaning = definition.meaning or DEFAULT_MEANINGS[Severity(definition.severity)]
+    description = f"{prefix}: {meaning}" if prefix else meaning
+    return f"{definition.severity} – {description}"
 
 
 def parse_severity(organisation_id: Any, text: str) -> str:
@@ -74,11 +75,11 @@ def parse_severity(organisation_id: Any, text: str) -> str:
     if matches:
         ambiguous_codes = " and ".join(matches)
         raise InvalidInputError(
-            f"“{excerpt(text)}” is the name of {ambiguous_codes}. Write one of them.", field="severity"
+            f"“{excerpt(text)}” matches {ambiguous_codes}. Use the severity code instead.", field="severity"
         )
-    names = "".join(f", {definition.severity} “{definition.name}”" for definition in named_definitions)
-    hint = f" Here they are called{names[1:]}." if names else " Other names count once you give them to severities."
-    raise InvalidInputError(f"The severity is one of P0, P1, P2 or P3.{hint}", field="severity")
+    names = ", ".join(f"{definition.severity} “{definition.name}”" for definition in named_definitions)
+    hint = f" Custom names: {names}." if names else " To use other names, add them to the severity definitions."
+    raise InvalidInputError(f"Severity must be P0, P1, P2 or P3.{hint}", field="severity")
 
 
 def parse_severity_filter(organisation_id: Any, text: str | None) -> str | None:
@@ -106,7 +107,7 @@ def define_severity(
     may(by, ADMINISTER).raise_if_denied()
     severity = parse_severity(organisation.pk, severity)
     if respond_minutes is not None and not 1 <= respond_minutes <= MAX_RESPONSE_MINUTES:
-        raise InvalidInputError("Give the time to answer in minutes, at most a week.", field="respond_minutes")
+        raise InvalidInputError("Response time must be between 1 minute and 1 week.", field="respond_minutes")
     values = {
         "name": validation.clean_text(name, "name", limit=40, required=False),
         "meaning": " ".join(clean_text(meaning, "meaning", limit=300, required=False).split()),
@@ -137,23 +138,21 @@ def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) 
     """
     may(by, ADMINISTER).raise_if_denied()
     if len(names) > MAX_CLIENTS:
-        raise InvalidInputError(f"At most {MAX_CLIENTS} clients can be named.", field="names")
+        raise InvalidInputError(f"You can add at most {MAX_CLIENTS} clients.", field="names")
     clean_names = [normalise_whitespace(validation.clean_name(name, "names", limit=120)) for name in names]
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     unique_names = {name.casefold(): name for name in reversed(clean_names)}.values()
     _update_capitalisation(organisation, unique_names)
     current_names = {client.name for client in list_clients(organisation.pk)}
-    added, removed = (
-        [name for name in unique_names if name not in current_names],
-        sorted(current_names - set(unique_names)),
-    )
+    added = [name for name in unique_names if name not in current_names]
+    removed = sorted(current_names - set(unique_names))
     Client.objects.filter(organisation=organisation, name__in=removed).update(retired=True)
     for name in added:
         Client.objects.update_or_create(organisation=organisation, name=name, defaults={"retired": False})
     if added or removed:
         changes = [
             f"{verb} {_summarise_names(changed_names)}"
-            for verb, changed_names in (("added", added), ("took away", removed))
+            for verb, changed_names in (("added", added), ("removed", removed))
             if changed_names
         ]
         record_event(events.CLIENTS_CHANGED, organisation, by=by, changes=" and ".join(changes))
@@ -181,4 +180,4 @@ def _summarise_names(names: Sequence[str]) -> str:
 
 
 def _format_minutes(minutes: int) -> str:
-    return f"{minutes // 60} h" if minutes >= 120 and minutes % 60 == 0 else f"{minutes} min"
+    return f"{minutes // 60} hours" if minutes >= 120 and minutes % 60 == 0 else f"{minutes} min"

@@ -34,60 +34,58 @@ class NewPostmortem(rest_api.Body):
 class NewWording(rest_api.Body):
     """A new revision of the post-mortem. Omitted fields are unchanged."""
 
-    based_on: int = Field(ge=1, le=2**31 - 1, description="The number of the revision that you changed")
+    based_on: int = Field(ge=1, le=2**31 - 1, description="Number of the revision that you edited")
     summary: str | None = None
     impact: str | None = None
     causes: str | None = None
     went_well: str | None = None
     went_badly: str | None = None
-    chosen: list[int] | None = Field(None, description="The seq of each event that its timeline tells")
+    chosen: list[int] | None = Field(None, description="The `seq` of each event to include in the timeline")
 
 
 class Chosen(rest_api.Body):
     """The sections to include."""
 
     sections: str = Field(
-        ",".join(DEFAULT_SECTIONS), description=f"Some of {', '.join(SECTIONS)}, with commas between them"
+        ",".join(DEFAULT_SECTIONS), description=f"Comma-separated list of sections: {', '.join(SECTIONS)}"
     )
 
     def get_section_names(self) -> list[str]:
         """Return the section names. Raises `InvalidInputError` for an unknown section."""
         names = [name.strip() for name in self.sections.split(",")]
         if unknown := [name for name in names if name not in SECTIONS]:
-            raise InvalidInputError(f"There is no section “{unknown[0]}”.", field="sections")
+            raise InvalidInputError(f"Unknown section “{unknown[0]}”.", field="sections")
         return names
 
 
 class Meeting(rest_api.Body):
     """The start time of the meeting."""
 
-    starts_at: rest_api.Timestamp | None = Field(
-        None, description="Within a day after the incident where nothing is said"
-    )
+    starts_at: rest_api.Timestamp | None = Field(None, description="Defaults to a time within a day after the incident")
 
 
 class Read(rest_api.Body):
     """The revision that the caller has read."""
 
-    number: int = Field(ge=1, le=2**31 - 1, description="The number of the revision that you have read")
+    number: int = Field(ge=1, le=2**31 - 1, description="Number of the revision that you reviewed")
 
 
 class NewTask(rest_api.Body):
     """An action item to prevent a recurrence."""
 
     text: str
-    owner: str | None = Field(None, description="The id of a person")
+    owner: str | None = Field(None, description="User ID")
     due_on: date | None = None
-    tracked: bool = Field(False, description="Make an issue in the connected tracker too")
+    tracked: bool = Field(False, description="Also create an issue in the connected issue tracker")
 
 
-@router.get("/incidents/{id}/postmortem", response=dict, summary="What was learned from an incident")
+@router.get("/incidents/{id}/postmortem", response=dict, summary="Get a post-mortem")
 def get_postmortem(request: Request, id: str) -> dict[str, Any]:
     """Returns 404 if the post-mortem has not been started. `markdown` contains the whole document."""
     return _serialize_postmortem(_get_postmortem(request, id))
 
 
-@router.post("/incidents/{id}/postmortem", response={201: dict}, summary="Begin the post-mortem")
+@router.post("/incidents/{id}/postmortem", response={201: dict}, summary="Start a post-mortem")
 @rest_api.idempotent
 def create_postmortem(request: Request, id: str, body: NewPostmortem | None = None) -> Status:
     """The first draft is generated from the incident's timeline. Returns 409 while the incident is unresolved."""
@@ -97,7 +95,7 @@ def create_postmortem(request: Request, id: str, body: NewPostmortem | None = No
     )
 
 
-@router.post("/incidents/{id}/postmortem/revisions", response={201: dict}, summary="Change the words of a post-mortem")
+@router.post("/incidents/{id}/postmortem/revisions", response={201: dict}, summary="Create a post-mortem revision")
 @rest_api.idempotent
 def create_wording(request: Request, id: str, body: NewWording) -> Status:
     """Returns 409 `changed_meanwhile`, with the other text in `theirs`, if another user changed the same section."""
@@ -108,7 +106,7 @@ def create_wording(request: Request, id: str, body: NewWording) -> Status:
     return Status(201, _serialize_postmortem(_get_postmortem(request, id)))
 
 
-@router.get("/incidents/{id}/postmortem/outside", response=dict, summary="The post-mortem for readers outside")
+@router.get("/incidents/{id}/postmortem/outside", response=dict, summary="Get the public version of a post-mortem")
 def get_outside_postmortem(request: Request, id: str, selection: Query[Chosen]) -> dict[str, Any]:
     """Names of people and clients, and internal details, are redacted. Review the result before sharing it."""
     postmortem = _get_postmortem(request, id)
@@ -119,7 +117,7 @@ def get_outside_postmortem(request: Request, id: str, selection: Query[Chosen]) 
     }
 
 
-@router.get("/incidents/{id}/postmortem/meeting", summary="The meeting as a calendar file")
+@router.get("/incidents/{id}/postmortem/meeting", summary="Download the meeting invitation (iCalendar)")
 def get_meeting(request: Request, id: str, at: Query[Meeting]) -> HttpResponse:
     """Includes the agenda, with the incident's participants as attendees. Your calendar sends the invitations."""
     incident = _get_incident(request, id)
@@ -128,9 +126,9 @@ def get_meeting(request: Request, id: str, at: Query[Meeting]) -> HttpResponse:
     )
 
 
-@router.post("/incidents/{id}/evidence", summary="Everything about an incident in one file")
+@router.post("/incidents/{id}/evidence", summary="Export incident evidence")
 def create_evidence(request: Request, id: str) -> HttpResponse:
-    """A ZIP archive of the timeline, updates, checklist results, files, plans, votes, logs and audit log."""
+    """A ZIP archive of the timeline, updates, checklist results, files, plans, approvals, logs and audit log."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     incident = _get_incident(request, id)
     entries.may_read_audit_log(request).raise_if_denied()
@@ -141,7 +139,7 @@ def create_evidence(request: Request, id: str) -> HttpResponse:
     return response
 
 
-@router.post("/incidents/{id}/postmortem/review", response={201: dict}, summary="Say that you have read a post-mortem")
+@router.post("/incidents/{id}/postmortem/review", response={201: dict}, summary="Mark a post-mortem as reviewed")
 @rest_api.idempotent
 def review_postmortem(request: Request, id: str, body: Read) -> Status:
     """The reviewer must not be the author of the latest revision."""
@@ -167,10 +165,10 @@ def publish_postmortem(request: Request, id: str, body: Read) -> Status:
     )
 
 
-@router.post("/incidents/{id}/postmortem/tasks", response={201: dict}, summary="Add a task to a post-mortem")
+@router.post("/incidents/{id}/postmortem/tasks", response={201: dict}, summary="Add an action item")
 @rest_api.idempotent
 def create_task(request: Request, id: str, body: NewTask) -> Status:
-    """The task is added to the incident's checklists. With a due date, it is also tracked as a follow-up."""
+    """The action item is added to the incident's checklists. With a due date, it is also tracked as a follow-up."""
     rest_api.require_scope(request, rest_api.WRITE)
     owner = rest_api.resolve_reference(Person, request, "owner", pk=body.owner) if body.owner else None
     task_fields = body.model_dump(exclude={"owner"})
@@ -190,7 +188,7 @@ def _get_postmortem(request: Request, id: str) -> Postmortem:
     incident = _get_incident(request, id)
     postmortem = Postmortem.objects.filter(incident=incident).first()
     if postmortem is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Post-mortem not found.")
     postmortem.incident = incident
     return postmortem
 

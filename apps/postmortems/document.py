@@ -10,13 +10,13 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
-from apps.postmortems.follow_ups import CHECKLIST_TITLE, format_tasks, list_tasks
+from apps.postmortems.follow_ups import format_tasks, list_tasks
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, Wording
 from apps.timeline.models import Event
 
 HEADING_DEMOTION = {"#": "##"}  # prefix to add, by a line's first character
-METRICS_TABLE_HEADER = ("| Figure | This time | Target |", "|---|---|---|")
+METRICS_TABLE_HEADER = ("| Metric | Actual | Target |", "|---|---|---|")
 
 
 def export_markdown(incident: Incident, wording: Wording) -> str:
@@ -26,7 +26,7 @@ def export_markdown(incident: Incident, wording: Wording) -> str:
 
 def render_document(incident: Incident, wording: Wording) -> str:
     """Render a revision with its timeline, and the incident's current metrics and action items."""
-    parts = [f"# Post-mortem of {incident.reference}: {_collapse_whitespace(incident.title)}"]
+    parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(incident.title)}"]
     parts += [
         f"## {title}\n\n{_demote_headings(text)}"
         for name, title in SECTION_TITLES.items()
@@ -35,10 +35,10 @@ def render_document(incident: Incident, wording: Wording) -> str:
     if events := timeline_selection.get_selected(incident, wording.chosen):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
     parts.append(
-        "## Figures\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])
+        "## Metrics\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])
     )
     if tasks := format_tasks(list_tasks(incident)):
-        parts.append(f"## {CHECKLIST_TITLE}\n\n" + "\n".join(tasks))
+        parts.append("## Action items\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
 
 

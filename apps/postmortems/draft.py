@@ -35,7 +35,7 @@ def _draft_summary(incident: Incident) -> str:
     resolved_at = timezone.localtime(incident.resolved_at, zone) if incident.resolved_at else None
     end_format = "%H:%M %Z" if resolved_at and resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
     duration_text = (
-        f" until {resolved_at:{end_format}}, for {format_span((resolved_at - started_at).total_seconds())}"
+        f" to {resolved_at:{end_format}}, lasting {format_span((resolved_at - started_at).total_seconds())}"
         if resolved_at
         else ""
     )
@@ -46,24 +46,22 @@ def _draft_summary(incident: Incident) -> str:
     successful_runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False)
     for run in successful_runs.select_related("question").order_by("finished_at"):
         finished_at = timezone.localtime(run.finished_at, zone)
-        lines.append(f"{run.question.title}: finished at {finished_at:%H:%M %Z} ({run.reference}).")
+        lines.append(f"{run.question.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
     return "\n".join(lines)
 
 
 def _draft_impact(incident: Incident) -> str:
     affected_percent = incident.affected_users_percent
-    lines = [f"About {affected_percent:g} % of users were affected."] if affected_percent is not None else []
+    lines = [f"About {affected_percent:g}% of users were affected."] if affected_percent is not None else []
     if incident.externally_visible:  # False means not stated, rather than not visible
-        lines.append("It was visible to customers.")
-    return "\n".join([*lines, *(f"Lost: {loss}" for loss in list_data_losses(incident))])
+        lines.append("The incident was visible to customers.")
+    return "\n".join([*lines, *(f"Data loss: {loss}" for loss in list_data_losses(incident))])
 
 
 def list_reported_causes(incident: Incident) -> list[str]:
     """Return the root causes that were submitted with redeployment requests, oldest first."""
     reports = list_root_causes(incident.rollbacks.values_list("pk", flat=True))
-    return list(
-        dict.fromkeys(f"{report['root_cause']}\n\nChanged and tested since: {report['evidence']}" for report in reports)
-    )
+    return list(dict.fromkeys(f"{report['root_cause']}\n\nFix and testing: {report['evidence']}" for report in reports))
 
 
 def _draft_causes(incident: Incident) -> str:
@@ -79,7 +77,7 @@ def _draft_causes(incident: Incident) -> str:
 
 def _format_metric(metric: MetricResult) -> str:
     value_text = f"{metric.stats.matching} of {metric.stats.cases}" if metric.metric.is_ratio else metric.value_label
-    return f"{metric.metric.title}: {value_text}; the target is {metric.target_label}."
+    return f"{metric.metric.title}: {value_text} (target: {metric.target_label})."
 
 
 def _format_bullets(lines: list[str]) -> str:

@@ -2,9 +2,9 @@
 
 from apps.timeline.event_kinds import register_event_kind
 
-STARTED = register_event_kind("postmortem.begun", "{actor} began the post-mortem")
-REVISED = register_event_kind("postmortem.revised", "{actor} changed the post-mortem, revision {number}: {what}")
+STARTED = register_event_kind("postmortem.begun", "{actor} started the post-mortem")
+REVISED = register_event_kind("postmortem.revised", "{actor} edited the post-mortem (revision {number}): {what}")
 REVIEWED = register_event_kind(
-    "postmortem.reviewed", "{actor} has read the post-mortem, revision {number}, and agrees with it"
+    "postmortem.reviewed", "{actor} reviewed and approved the post-mortem (revision {number})"
 )
-PUBLISHED = register_event_kind("postmortem.published", "{actor} published the post-mortem, revision {number}")
+PUBLISHED = register_event_kind("postmortem.published", "{actor} published the post-mortem (revision {number})")

@@ -21,19 +21,19 @@ from apps.timeline import entries
 from apps.timeline.audit import export
 from apps.timeline.models import Event
 
-README_TEMPLATE = """{reference} of {organisation}: {title}
+README_TEMPLATE = """{organisation} {reference}: {title}
 
-incident.json            the incident as it stands now
-timeline.json            everything that was recorded about it, with notes in every wording
-updates.json             what was told, to whom and when
-ticks.json               what people ticked, with their notes and evidence
-files/                   what was added to notes; the timeline has the SHA-256 of each
-postmortem.md            what was learned, where somebody wrote it
-changes/RB-…/plan.json   the exact plan that people agreed to
-changes/RB-…/votes.json  what was asked, and each vote
-changes/RB-…/log.txt     what was sent and answered, without secrets
-record.jsonl             the audit log of these days: bin/verify-record record.jsonl --anchors …
-SHA256SUMS               the files above: sha256sum --check SHA256SUMS
+incident.json            current incident details
+timeline.json            all recorded events, including every version of each note
+updates.json             status updates, with audience and time
+ticks.json               checklist results, with notes and evidence
+files/                   note attachments (SHA-256 hashes are in the timeline)
+postmortem.md            the post-mortem, if one exists
+changes/RB-…/plan.json   the exact plan submitted for approval
+changes/RB-…/votes.json  the approval request and each decision
+changes/RB-…/log.txt     requests and responses, with secrets redacted
+record.jsonl             audit log for the incident's dates; verify with: bin/verify-record record.jsonl --anchors …
+SHA256SUMS               checksums of the files above; verify with: sha256sum --check SHA256SUMS
 """
 
 

@@ -23,7 +23,9 @@ from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
 from apps.timeline.exceptions import ApplicationError
 
-CHECKLIST_TITLE = "So that it does not happen again"
+CHECKLIST_TITLE = "Post-mortem action items"
+LEGACY_CHECKLIST_TITLE = "So that it does not happen again"  # matches checklists stored by earlier versions
+CHECKLIST_TITLES = (CHECKLIST_TITLE, LEGACY_CHECKLIST_TITLE)
 END_OF_DAY = time(23, 59)
 TRACKER_ROLE = "tracker"
 
@@ -38,10 +40,8 @@ class Task:
 
 def list_tasks(incident: Incident) -> list[Task]:
     """Return the action items of an incident's postmortem in creation order. Uses two queries."""
-    queryset = Item.objects.filter(checklist__incident=incident, checklist__title=CHECKLIST_TITLE).select_related(
-        "owner"
-    )
-    items = list(queryset.order_by("position"))
+    queryset = Item.objects.filter(checklist__incident=incident, checklist__title__in=CHECKLIST_TITLES)
+    items = list(queryset.select_related("owner").order_by("position"))
     item_ids_by_key = {get_issue_key(item): item.pk for item in items}
     notices = Notice.objects.filter(
         organisation_id=incident.organisation_id, reason__in=item_ids_by_key
@@ -68,7 +68,9 @@ def add_task(
     incident = postmortem.incident
     may_lead(by, incident).raise_if_denied()
     due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
-    item = checklists.add_item(incident, CHECKLIST_TITLE, by=by, text=text, owner=owner, due_at=due_at)
+    has_legacy_checklist = incident.checklists.filter(title=LEGACY_CHECKLIST_TITLE).exists()
+    title = LEGACY_CHECKLIST_TITLE if has_legacy_checklist else CHECKLIST_TITLE
+    item = checklists.add_item(incident, title, by=by, text=text, owner=owner, due_at=due_at)
     if tracked:
         queue_issue(item, incident)
     return item
@@ -78,8 +80,10 @@ def queue_issue(item: Item, incident: Incident) -> None:
     """Queue a tracker issue for the item in the outbox. Idempotent."""
     tracker = find_tracker(incident)
     if tracker is None:
-        raise ApplicationError("No tracker is connected to this environment. Nothing was added.", code="not_connected")
-    lines = [f"From the post-mortem of {incident.reference}: {incident.title}."]
+        raise ApplicationError(
+            "No issue tracker is connected to this environment. Nothing was changed.", code="not_connected"
+        )
+    lines = [f"Action item from the {incident.reference} post-mortem: {incident.title}."]
     lines += [f"Owner: {item.owner.name}."] if item.owner else []
     lines += [f"Due: {item.due_at:%d %B %Y}."] if item.due_at else []
     lines.append(f"{settings.BASE_URL}{incident.postmortem.get_absolute_url()}")
@@ -103,5 +107,5 @@ def format_tasks(tasks: Iterable[Task]) -> list[str]:
 
 def _format_task(item: Item) -> str:
     owner_text = f", {item.owner.name}" if item.owner else ""
-    due_text = f", by {item.due_at:%d %B %Y}" if item.due_at else ""
+    due_text = f", due {item.due_at:%d %B %Y}" if item.due_at else ""
     return f"- [{' ' if item.state == 'open' else 'x'}] {item.text}{owner_text}{due_text}"

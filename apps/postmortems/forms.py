@@ -18,11 +18,11 @@ from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
 
 MAX_REVISION_NUMBER = 2**31 - 1
 HINTS = {
-    "summary": "For somebody who was not there.",
-    "impact": "Who could not do what, for how long, and what was lost.",
+    "summary": "Write for a reader who was not involved in the incident.",
+    "impact": "Describe who was affected, how, for how long, and any data loss.",
     "causes": "Why did it fail? What did testing miss? How did it pass the CI/CD gates?",
-    "went_well": "Keep it.",
-    "went_badly": "Change it: each line deserves a task.",
+    "went_well": "List the practices to keep.",
+    "went_badly": "List what to improve, and add an action item for each.",
 }
 
 
@@ -76,7 +76,9 @@ class PublicVersionForm(forms.Form):
 class MeetingForm(forms.Form):
     """The start time of the postmortem meeting."""
 
-    starts_at = LocalDateTimeField(label="Begins", ahead=True, help_text="In your time zone. It lasts an hour.")
+    starts_at = LocalDateTimeField(
+        label="Start time", ahead=True, help_text="In your time zone. The meeting lasts 1 hour."
+    )
 
     def __init__(self, data: Any = None, *, incident: Incident) -> None:
         super().__init__(data, initial={"starts_at": get_default_start(incident)}, auto_id="meeting_%s")
@@ -85,10 +87,10 @@ class MeetingForm(forms.Form):
 class TaskForm(forms.Form):
     """An action item with its owner and due date."""
 
-    text = forms.CharField(label="What is to be done", max_length=500, widget=forms.Textarea(attrs={"rows": 2}))
-    owner = PickerField(label="Who does it", empty="Choose somebody")
-    due_on = forms.DateField(label="Until", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    tracked = forms.BooleanField(label="Make an issue in the tracker too", required=False)
+    text = forms.CharField(label="Description", max_length=500, widget=forms.Textarea(attrs={"rows": 2}))
+    owner = PickerField(label="Owner", empty="Select a user")
+    due_on = forms.DateField(label="Due date", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
+    tracked = forms.BooleanField(label="Also create an issue in the issue tracker", required=False)
 
     def __init__(self, *args: Any, person: Person, tracker: bool, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

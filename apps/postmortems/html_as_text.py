@@ -41,6 +41,7 @@ def _escape_outside_code_spans(line: str) -> str:
     backtick_runs = [(match.start(), match.end()) for match in BACKTICKS_RE.finditer(line)]
     closing_runs: dict[int, int | None] = {}
     next_by_length: dict[int, int] = {}
+    # Scan backwards to find, for each backtick run, the next run of the same length.
     for index in range(len(backtick_runs) - 1, -1, -1):
         start, end = backtick_runs[index]
         closing_runs[index] = next_by_length.get(end - start)

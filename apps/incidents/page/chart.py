@@ -73,7 +73,7 @@ class ChartData:
 
 
 _chart_sources: list[ChartSource] = []
-MARKER_STYLES: dict[str, MarkerStyle] = {events.DECLARED.name: MarkerStyle("Declared", external_label="Noticed")}
+MARKER_STYLES: dict[str, MarkerStyle] = {events.DECLARED.name: MarkerStyle("Declared", external_label="Detected")}
 
 
 def register_chart_source(source: ChartSource) -> None:
@@ -125,22 +125,21 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
 def _build_markers(
     incident: Incident, suspect: Deployment | None, since: datetime, external: bool
 ) -> list[dict[str, Any]]:
+    """Return chart markers for the suspect release and the latest marked events, oldest first."""
     styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label or not external}
     latest_events = (
         Event.objects.for_incident(incident.pk).filter(kind__in=styles).order_by("-occurred_at")[:MAX_MARKERS]
     )
-    markers: list[dict[str, Any]] = [
-        {"at": event.occurred_at, "dotted": style.dotted, "kind": event.kind}
-        | (
-            {"label": style.external_label}
-            if external
-            else {"label": style.label, "short": style.short_label or style.label}
-        )
-        for event in list(latest_events)[::-1]
-        if (style := styles[event.kind])
-    ]
+    markers: list[dict[str, Any]] = []
+    for event in reversed(list(latest_events)):
+        style = styles[event.kind]
+        if external:
+            labels = {"label": style.external_label}
+        else:
+            labels = {"label": style.label, "short": style.short_label or style.label}
+        markers.append({"at": event.occurred_at, "dotted": style.dotted, "kind": event.kind, **labels})
     if suspect and suspect.deployed_at >= since:
         state = "deployed" if suspect.pk == incident.environment.desired_id else "live"
-        release_label = {"label": "Updated"} if external else {"label": suspect.version, "rest": state}
+        release_label = {"label": "Deployed"} if external else {"label": suspect.version, "rest": state}
         markers.insert(0, {"at": suspect.deployed_at, "kind": "deployed", **release_label})
     return markers

@@ -136,6 +136,7 @@ def _lazy(load: Callable[[], T]) -> T:
 
 
 def _get_rollback_blocker(organisation_id: UUID, production: Sequence[ProductionSummary]) -> str:
+    """Return why none of the existing rollback targets can be used, or an empty string."""
     with_target = [row.environment for row in production if row.rollback_target]
     return next(
         (

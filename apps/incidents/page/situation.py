@@ -66,7 +66,9 @@ class Situation:
     @property
     def elapsed_label(self) -> str:
         """The label for `elapsed_until`."""
-        return "in order" if self.recovered_at else "resolved" if self.incident.resolved_at else "now"
+        if self.recovered_at:
+            return "recovered"
+        return "resolved" if self.incident.resolved_at else "now"
 
     @property
     def is_past_deadline(self) -> bool:
@@ -80,7 +82,7 @@ class Situation:
 
     @property
     def error_rate_text(self) -> str:
-        """The error rate in plain language, such as "About 1 in 3 requests fails". Empty below the threshold."""
+        """The error rate in plain language, such as "About 1 in 3 requests is failing". Empty below the threshold."""
         return format_error_rate(self.chart.readings.error_percent) if self.chart.is_failing else ""
 
 
@@ -127,7 +129,7 @@ def rank_suspects(incident: Incident) -> list[Suspect]:
         return by_timing
     named_suspect = next((suspect for suspect in by_timing if suspect.deployment.pk == incident.suspect_id), None)
     top_suspect = named_suspect or Suspect(
-        incident.suspect, 0.0, f"Somebody named {incident.suspect.version} as the cause."
+        incident.suspect, 0.0, f"{incident.suspect.version} was manually marked as the cause."
     )
     return [top_suspect, *(suspect for suspect in by_timing if suspect is not named_suspect)]
 
@@ -167,9 +169,9 @@ def format_error_rate(percent: float | None) -> str:
     if percent is None or percent <= 0:
         return ""
     if percent >= 95:
-        return "Nearly every request fails"
+        return "Almost all requests are failing"
     if percent > 60:
-        return f"About {round(percent / 10)} in 10 requests fail"
+        return f"About {round(percent / 10)} in 10 requests are failing"
     if percent >= 9:
-        return f"About 1 in {max(2, round(100 / percent))} requests fails"
-    return f"{percent:.1f} % of requests fail"
+        return f"About 1 in {max(2, round(100 / percent))} requests is failing"
+    return f"{percent:.1f}% of requests are failing"

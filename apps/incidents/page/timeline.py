@@ -48,11 +48,11 @@ ICONS = (
 # Timeline filters: URL parameter value → (label, event kind prefixes).
 FILTER_GROUPS: dict[str, tuple[str, tuple[str, ...]]] = {
     "notes": ("Notes", ("incident.noted",)),
-    "incident": ("The incident itself", ("incident.",)),
-    "signals": ("Signals", ("alert.", "alarm.", "user_report.", "watch.")),
+    "incident": ("Incident", ("incident.",)),
+    "signals": ("Alerts", ("alert.", "alarm.", "user_report.", "watch.")),
     "decisions": ("Decisions", ("question.", "vote.", "debt.")),
     "rollbacks": ("Rollbacks", ("rollback.", "step.", "attempt.")),
-    "messages": ("Messages", ("update.", "notice.", "link.", "promise.")),
+    "messages": ("Notifications", ("update.", "notice.", "link.", "promise.")),
     "production": ("Production", ("environment.", "deployment.", "freeze.", "connection.")),
     "checklists": ("Checklists", ("checklist.", "item.")),
 }
@@ -73,10 +73,8 @@ class TimelineFilter:
     def apply(self, events: EventQuerySet) -> EventQuerySet:
         """Return the events that match the filters."""
         if self.group in FILTER_GROUPS:
-            conditions = (Q(kind__startswith=prefix) for prefix in FILTER_GROUPS[self.group][1])
-            events = events.filter(
-                next(conditions) if len(FILTER_GROUPS[self.group][1]) == 1 else _combine_with_or(conditions)
-            )
+            _label, prefixes = FILTER_GROUPS[self.group]
+            events = events.filter(_combine_with_or(Q(kind__startswith=prefix) for prefix in prefixes))
         for term in self.query.split()[:8]:
             events = events.filter(text__icontains=term)
         return events.filter(actor__isnull=False) if self.by_people else events
@@ -117,7 +115,7 @@ def build_entry(event: Event) -> Entry:
     if starts_with_actor:
         text = text[len(event.actor_name) + 1 :]
     if note_text:
-        text = "noted"
+        text = "added a note"
     return Entry(
         id=str(event.seq),
         seq=event.seq or 0,
@@ -191,7 +189,7 @@ def _build_entries(
         if source_note is None:
             entries.append(build_entry(event))
         elif source_note.recalled:
-            notes[event.subject_id] = source_note
+            notes[event.subject_id] = source_note  # added below, at its own time
         else:
             entries.append(replace(build_entry(event), note=source_note.text, source_note=source_note))
     search_terms = filters.query.casefold().split()[:8] if filters else []
@@ -226,7 +224,7 @@ def _build_backdated_entry(note: Note) -> Entry:
         at=note.occurred_at,
         icon="message-square",
         actor=note.author.name,
-        text="added later",
+        text="added a backdated note",
         note=note.text,
         visibility="internal",
         source_note=note,

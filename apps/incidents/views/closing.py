@@ -34,5 +34,5 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
 def close_incident(request: Request, pk: UUID) -> HttpResponse:
     """Close the incident. A reason is required while follow-ups are open."""
     lifecycle.close(get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", ""))
-    messages.success(request, "The incident is closed. Everything about it stays readable.")
+    messages.success(request, "Incident closed. Its history remains available.")
     return redirect("incidents:promises", pk)

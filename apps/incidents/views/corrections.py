@@ -1,4 +1,4 @@
-"""Views for revising an incident: its details, severity, lead and cause, and reopening it."""
+"""Views for revising an incident: its details, severity, commander and cause, and reopening it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def edit_incident(request: Request, pk: UUID) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             corrections.correct(incident, by=request.person, **form.get_changed_values())
-            messages.success(request, "Corrected. The first words stay in the timeline.")
+            messages.success(request, "Incident updated. The original values remain in the timeline.")
             show_dst_notes(request, form)
             return redirect(incident)
     context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
@@ -43,26 +43,26 @@ def update_severity(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     form = SeverityForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _render_invalid_form(request, incident, form, "Change the severity")
+        return _render_invalid_form(request, incident, form, "Change severity")
     incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
-    messages.success(request, f"The severity is {incident.severity} now.")
+    messages.success(request, f"Severity set to {incident.severity}.")
     return redirect(incident)
 
 
 @require_POST
 def update_commander(request: Request, pk: UUID) -> HttpResponse:
-    """Take command of the incident, or assign another lead."""
+    """Take command of the incident, or assign another commander."""
     incident = get_internal_incident(request, pk)
     if "commander" not in request.POST:
         lifecycle.take_command(incident, by=request.person)
-        messages.success(request, "You lead this incident now.")
+        messages.success(request, "You are now the incident commander.")
         return redirect(incident)
     form = CommanderForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _render_invalid_form(request, incident, form, "Change the incident lead")
+        return _render_invalid_form(request, incident, form, "Assign commander")
     commander = form.cleaned_data["commander"]
     lifecycle.assign_command(incident, by=request.person, commander=commander)
-    messages.success(request, f"{commander.name} is incident lead.")
+    messages.success(request, f"{commander.name} is now the incident commander.")
     return redirect(incident)
 
 
@@ -72,9 +72,9 @@ def update_cause(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     form = CauseForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _render_invalid_form(request, incident, form, "Name the cause")
+        return _render_invalid_form(request, incident, form, "Identify cause")
     lifecycle.identify(incident, by=request.person, **form.cleaned_data)
-    messages.success(request, "The cause is named.")
+    messages.success(request, "Cause saved.")
     return redirect(incident)
 
 
@@ -84,7 +84,9 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     incident = lifecycle.reopen(
         get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", "")
     )
-    messages.success(request, f"{incident.reference} is open again. Tell those who were told that it was over.")
+    messages.success(
+        request, f"{incident.reference} reopened. Post an update for anyone who was notified of the resolution."
+    )
     return redirect(incident)
 
 

@@ -22,33 +22,29 @@ class DeclareForm(forms.Form):
     """Declares an incident. Only the title, severity and environment are required."""
 
     title = forms.CharField(
-        label="What is broken",
+        label="Title",
         max_length=200,
         widget=forms.TextInput({"autofocus": True}),
-        help_text="In a few words. Stakeholders read it on the status page.",
+        help_text="A short description of the problem. Visible to stakeholders on the status page.",
     )
     severity = forms.ChoiceField(label="Severity", choices=Severity.choices, initial=Severity.P1)
-    environment = PickerField(label="Where")
+    environment = PickerField(label="Environment")
     summary = forms.CharField(
-        label="What is known",
+        label="Summary",
         required=False,
         widget=forms.Textarea(attrs={"rows": 3}),
-        help_text="For those who work on it. Stakeholders never read it.",
+        help_text="Internal details for responders. Never shown to stakeholders.",
     )
-    started_at = LocalDateTimeField(
-        label="Since when", required=False, help_text="In your time zone. Leave it empty for now."
-    )
-    affected_users_percent = forms.FloatField(
-        label="Affected users, in percent", required=False, min_value=0, max_value=100
-    )
-    externally_visible = forms.BooleanField(label="Visible from outside", required=False)
+    started_at = LocalDateTimeField(label="Start time", required=False, help_text="In your time zone. Defaults to now.")
+    affected_users_percent = forms.FloatField(label="Affected users (%)", required=False, min_value=0, max_value=100)
+    externally_visible = forms.BooleanField(label="Visible to customers", required=False)
     privacy_at_risk = forms.BooleanField(
         label="Personal data or compliance is at risk",
         required=False,
-        help_text="Then more people must approve a rollback, as the approval rules say.",
+        help_text="Approval rules may require additional approvers for a rollback.",
     )
     parts = forms.ModelMultipleChoiceField(
-        label="What is affected", required=False, queryset=Part.objects.none(), widget=forms.CheckboxSelectMultiple
+        label="Affected components", required=False, queryset=Part.objects.none(), widget=forms.CheckboxSelectMultiple
     )
 
     def __init__(self, *args: Any, person: Person, environment_id: str | None = None, **kwargs: Any) -> None:
@@ -88,12 +84,12 @@ class NoteForm(forms.Form):
         label="Note",
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Stays inside: stakeholders never see it.",
+        help_text="Internal. Never shown to stakeholders.",
     )
     occurred_at = LocalDateTimeField(
-        label="When it happened",
+        label="Time of event",
         required=False,
-        help_text="Leave it empty for now. Else it stands among what happened then.",
+        help_text="Defaults to now. Enter an earlier time to backdate the note in the timeline.",
     )
 
 
@@ -107,12 +103,12 @@ class TimelineFilterForm(forms.Form):
     """Filters for the timeline."""
 
     group = forms.ChoiceField(
-        label="Show",
+        label="Event type",
         required=False,
-        choices=[("", "everything"), *((name, label) for name, (label, _) in FILTER_GROUPS.items())],
+        choices=[("", "All events"), *((name, label) for name, (label, _) in FILTER_GROUPS.items())],
     )
-    q = forms.CharField(label="With the words", required=False, max_length=100)
-    by_people = forms.BooleanField(label="Only what people did", required=False)
+    q = forms.CharField(label="Search", required=False, max_length=100)
+    by_people = forms.BooleanField(label="User actions only", required=False)
 
     def get_filter(self) -> TimelineFilter:
         """Return the filters, ignoring invalid values."""
@@ -124,9 +120,9 @@ class TimelineFilterForm(forms.Form):
 class SeverityForm(forms.Form):
     """Changes an incident's severity."""
 
-    severity = forms.ChoiceField(label="How bad it is now", choices=Severity.choices)
-    reason = forms.CharField(label="Why", max_length=500, required=False)
-    judged_with = MultiplePickerField(label="Judged together with", required=False, help_text="Kept in the timeline.")
+    severity = forms.ChoiceField(label="Severity", choices=Severity.choices)
+    reason = forms.CharField(label="Reason", max_length=500, required=False)
+    judged_with = MultiplePickerField(label="Assessed with", required=False, help_text="Recorded in the timeline.")
 
     def __init__(self, data: Any = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"severity": incident.severity}, auto_id="severity_%s")
@@ -140,16 +136,14 @@ class EditIncidentForm(forms.Form):
     """Corrects an incident's details."""
 
     title = forms.CharField(
-        label="What is broken", max_length=200, help_text="Later mails have it as their subject. No mail is sent twice."
+        label="Title", max_length=200, help_text="Used as the subject of future emails. Earlier emails are not resent."
     )
     summary = forms.CharField(
-        label="What is known", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
+        label="Summary", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
     )
-    started_at = LocalDateTimeField(label="Since when", help_text="In your time zone.")
-    affected_users_percent = forms.FloatField(
-        label="Affected users, in percent", required=False, min_value=0, max_value=100
-    )
-    externally_visible = forms.BooleanField(label="Visible from outside", required=False)
+    started_at = LocalDateTimeField(label="Start time", help_text="In your time zone.")
+    affected_users_percent = forms.FloatField(label="Affected users (%)", required=False, min_value=0, max_value=100)
+    externally_visible = forms.BooleanField(label="Visible to customers", required=False)
 
     def __init__(self, data: Any = None, *, incident: Incident) -> None:
         super().__init__(data, initial={name: getattr(incident, name) for name in self.base_fields}, auto_id="right_%s")
@@ -160,9 +154,9 @@ class EditIncidentForm(forms.Form):
 
 
 class CommanderForm(forms.Form):
-    """Selects the incident lead."""
+    """Selects the incident commander."""
 
-    commander = PickerField(label="Incident lead")
+    commander = PickerField(label="Commander")
 
     def __init__(self, data: Any = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"commander": incident.commander_id}, auto_id="command_%s")
@@ -173,18 +167,18 @@ class AffectedForm(forms.Form):
     """Selects the affected components and clients."""
 
     parts = forms.ModelMultipleChoiceField(
-        label="Parts",
+        label="Components",
         required=False,
         queryset=Part.objects.none(),
         widget=forms.CheckboxSelectMultiple,
-        help_text="The status page names them.",
+        help_text="Shown on the status page.",
     )
     clients = forms.ModelMultipleChoiceField(
         label="Clients",
         required=False,
         queryset=Client.objects.none(),
         widget=forms.CheckboxSelectMultiple,
-        help_text="Stays inside. Clients with their own notifications get your updates.",
+        help_text="Internal. Clients with a notification rule receive your updates.",
     )
 
     def __init__(self, data: Any = None, *, incident: Incident, auto_id: str = "id_%s") -> None:
@@ -208,8 +202,8 @@ class AffectedForm(forms.Form):
 class CauseForm(forms.Form):
     """Selects the release that caused the incident."""
 
-    suspect = PickerField(label="Which release did it", required=False, empty="known, but no release")
-    reason = forms.CharField(label="Why we think so", max_length=500, required=False)
+    suspect = PickerField(label="Suspect release", required=False, empty="Not caused by a release")
+    reason = forms.CharField(label="Evidence", max_length=500, required=False)
 
     def __init__(self, data: Any = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"suspect": incident.suspect_id}, auto_id="cause_%s")
@@ -220,11 +214,11 @@ class ResolveForm(forms.Form):
     """An optional note on how the incident was resolved."""
 
     note = forms.CharField(
-        label="How it was fixed",
+        label="Resolution note",
         required=False,
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Stays inside. Stakeholders read that it is resolved.",
+        help_text="Internal. Stakeholders see only that the incident is resolved.",
     )
 
 
@@ -232,10 +226,10 @@ class ReopenForm(forms.Form):
     """The reason for reopening an incident."""
 
     reason = forms.CharField(
-        label="Why is it not over?",
+        label="Reason for reopening",
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Internal. Stakeholders read that the incident is open again.",
+        help_text="Internal. Stakeholders see only that the incident was reopened.",
     )
 
 
@@ -246,18 +240,20 @@ class IncidentFilterForm(forms.Form):
         label="State",
         required=False,
         choices=[
-            ("", "all"),
-            ("active", "active"),
-            ("investigating", "investigating"),
-            ("identified", "identified"),
-            ("rolling_back", "rolling back"),
-            ("monitoring", "monitoring"),
-            ("resolved", "resolved"),
+            ("", "All"),
+            ("active", "Active"),
+            ("investigating", "Investigating"),
+            ("identified", "Identified"),
+            ("rolling_back", "Rolling back"),
+            ("monitoring", "Monitoring"),
+            ("resolved", "Resolved"),
         ],
     )
-    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "all"), *Severity.choices])
+    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All"), *Severity.choices])
     service = forms.CharField(label="Service", required=False, max_length=60)
-    q = forms.CharField(label="Find", required=False, max_length=100, widget=forms.TextInput(attrs={"type": "search"}))
+    q = forms.CharField(
+        label="Search", required=False, max_length=100, widget=forms.TextInput(attrs={"type": "search"})
+    )
 
     def get_filters(self) -> dict[str, str]:
         """Return the non-empty filters, ignoring invalid values."""

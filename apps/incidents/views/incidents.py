@@ -204,7 +204,7 @@ def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     at_risk = request.POST.get("at_risk") == "yes"
     lifecycle.set_privacy_risk(get_internal_incident(request, pk), by=request.person, at_risk=at_risk)
     return _redirect_with_success(
-        request, pk, f"Personal data or compliance counts as {'at risk' if at_risk else 'safe'} now."
+        request, pk, f"Personal data or compliance marked as {'at risk' if at_risk else 'not at risk'}."
     )
 
 
@@ -214,9 +214,9 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     form = AffectedForm(request.POST, incident=incident)
     if not form.is_valid():
-        raise InvalidInputError("Choose parts and clients from the list. Nothing was changed.", field="parts")
+        raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
     affected.mark_affected(incident, by=request.person, **form.cleaned_data)
-    return _redirect_with_success(request, pk, "What it touches is marked.")
+    return _redirect_with_success(request, pk, "Affected components and clients saved.")
 
 
 @require_POST
@@ -228,7 +228,7 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
         context = {"incident": incident, "note": note, "breaches": breaches}
         return render(request, "incidents/resolve_anyway.html", context, status=409)
     lifecycle.resolve(incident, by=request.person, note=note, anyway=anyway)
-    return _redirect_with_success(request, pk, "The incident is resolved.")
+    return _redirect_with_success(request, pk, "Incident resolved.")
 
 
 def _build_triage_query(request: Request) -> str:

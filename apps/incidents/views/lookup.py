@@ -16,7 +16,7 @@ def get_incident_or_404(request: Request, pk: UUID) -> Incident:
     try:
         return Incident.objects.visible_to(request.person).with_related().get(pk=pk)
     except Incident.DoesNotExist:
-        raise NotFoundError("There is no such incident here. It may belong to another organisation.") from None
+        raise NotFoundError("Incident not found. It may belong to another organisation.") from None
 
 
 def get_internal_incident(request: Request, pk: UUID) -> Incident:

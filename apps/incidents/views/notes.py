@@ -37,7 +37,7 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
         except InvalidInputError as error:
             add_form_error(form, error)
         else:
-            messages.success(request, "The note is in the timeline.")
+            messages.success(request, "Note added.")
             show_dst_notes(request, form)
             return redirect(incident)
     context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
@@ -53,7 +53,7 @@ def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
     if form.is_valid():
         occurred_at = form.cleaned_data["occurred_at"] if "occurred_at" in form.changed_data else None
         notes.correct(note, by=request.person, text=form.cleaned_data["text"], occurred_at=occurred_at)
-        messages.success(request, "The note reads differently now. What it said before stays here.")
+        messages.success(request, "Note updated. The previous version remains in its history.")
         show_dst_notes(request, form)
         return redirect("incidents:note", pk, note_id)
     history = Event.objects.filter(

@@ -25,10 +25,10 @@ class SeveritiesForm(forms.Form):
                 initial[f"{definition.severity}_{name}"] = getattr(definition, name)
         super().__init__(data, initial=initial)
         for severity in Severity.values:
-            self.fields[f"{severity}_name"] = forms.CharField(label="Called", max_length=40, required=False)
-            self.fields[f"{severity}_meaning"] = forms.CharField(label="It means", max_length=300, required=False)
+            self.fields[f"{severity}_name"] = forms.CharField(label="Name", max_length=40, required=False)
+            self.fields[f"{severity}_meaning"] = forms.CharField(label="Definition", max_length=300, required=False)
             self.fields[f"{severity}_respond_minutes"] = DurationField(
-                label="Minutes to answer", min_value=1, max_value=terms.MAX_RESPONSE_MINUTES, required=False
+                label="Response time (minutes)", min_value=1, max_value=terms.MAX_RESPONSE_MINUTES, required=False
             )
 
     @property
@@ -53,7 +53,7 @@ class ClientsForm(forms.Form):
         label="Clients",
         required=False,
         widget=forms.Textarea({"rows": 8}),
-        help_text="One on each line: agencies, tenants, or other clients.",
+        help_text="Enter one client per line, such as an agency or tenant.",
     )
 
     def __init__(self, organisation: Organisation, data: Any = None) -> None:

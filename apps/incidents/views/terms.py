@@ -30,7 +30,7 @@ def define_severities(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             form.save(by=request.person)
-            messages.success(request, "These words are used for incidents from now on.")
+            messages.success(request, "Severity definitions saved.")
             return redirect("incidents:terms")
     return _render_settings_page(request, form, ClientsForm(request.organisation))
 
@@ -43,7 +43,7 @@ def update_clients(request: Request) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             incident_terms.set_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
-            messages.success(request, "The list of clients is kept.")
+            messages.success(request, "Client list saved.")
             return redirect("incidents:terms")
     return _render_settings_page(request, SeveritiesForm(request.organisation), form)
 
