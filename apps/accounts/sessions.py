@@ -65,7 +65,7 @@ def describe_user_agent(user_agent: str) -> str:
     browser = next((name for marker, name in BROWSERS if marker in user_agent), "")
     system = next((name for marker, name in OPERATING_SYSTEMS if marker in user_agent), "")
     if not browser:
-        return user_agent[:60] or "An unknown browser"
+        return user_agent[:60] or "Unknown browser"
     return f"{browser} on {system}" if system else browser
 
 

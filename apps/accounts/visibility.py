@@ -39,12 +39,10 @@ class Visibility:
     @property
     def key(self) -> str:
         """A key shared by actors with equal visibility, so they can share a rendering. See `parse_visibility_key`."""
+        if self.unrestricted:
+            return ""
         id_sets = (self.services, self.environments, self.parent_services)
-        return (
-            ""
-            if self.unrestricted
-            else ";".join(",".join(sorted(str(object_id) for object_id in id_set)) for id_set in id_sets)
-        )
+        return ";".join(",".join(sorted(map(str, id_set))) for id_set in id_sets)
 
     def includes(self, scope: Scope) -> bool:
         """Return whether the scope is visible. The empty scope always is."""
@@ -73,7 +71,9 @@ def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
             frozenset(UUID(scope_id) for scope_id in scope_ids)
             for scope_ids in get_scopes_with_permission(person, permission)
         )
-        cache[permission] = Visibility(False, services, environments, _get_parent_services(environments))
+        cache[permission] = Visibility(
+            services=services, environments=environments, parent_services=_get_parent_services(environments)
+        )
     return cache[permission]
 
 
@@ -83,17 +83,21 @@ def get_internal_visibility(person: Principal) -> Visibility:
     if visibility.unrestricted or internal.unrestricted:
         return internal if visibility.unrestricted else visibility
     environments = visibility.environments & internal.environments
-    return Visibility(False, visibility.services & internal.services, environments, _get_parent_services(environments))
+    return Visibility(
+        services=visibility.services & internal.services,
+        environments=environments,
+        parent_services=_get_parent_services(environments),
+    )
 
 
 def parse_visibility_key(key: str) -> Visibility:
     """Rebuild a Visibility from its `key`."""
     if not key:
         return FULL_VISIBILITY
-    return Visibility(
-        False,
-        *(frozenset(UUID(object_id) for object_id in id_list.split(",") if object_id) for id_list in key.split(";")),
+    services, environments, parent_services = (
+        frozenset(UUID(object_id) for object_id in id_list.split(",") if object_id) for id_list in key.split(";")
     )
+    return Visibility(services=services, environments=environments, parent_services=parent_services)
 
 
 def filter_visible_to(queryset: QuerySetT, person: Principal) -> QuerySetT:
@@ -127,10 +131,8 @@ def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") 
     if model._meta.label_lower == ENVIRONMENT_LABEL:
         return Q(**{f"{prefix}service__in": visibility.services}) | Q(**{f"{prefix}pk__in": visibility.environments})
     scope_fields: list[str] = [name for name in ("service", "environment") if name in field_names]
-    in_scope, unscoped = (
-        _build_scope_filter(scope_fields, visibility, prefix),
-        Q(**{f"{prefix}{name}__isnull": True for name in scope_fields}),
-    )
+    in_scope = _build_scope_filter(scope_fields, visibility, prefix)
+    unscoped = Q(**{f"{prefix}{name}__isnull": True for name in scope_fields})
     parent_visible = _build_parent_filter(
         model, [name for name in PARENT_FIELDS if name in field_names], visibility, prefix
     )
@@ -153,6 +155,7 @@ def _build_parent_filter(model: type[Model], parent_fields: list[str], visibilit
 
 
 def _build_scope_filter(scope_fields: list[str], visibility: Visibility, prefix: str) -> Q:
+    """Return the filter for rows in a visible scope. `scope_fields` lists which scope columns the model has."""
     if scope_fields == ["environment"]:
         within_service = Q(**{f"{prefix}environment__service__in": visibility.services})
         return within_service | Q(**{f"{prefix}environment__in": visibility.environments})

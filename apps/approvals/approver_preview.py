@@ -1,6 +1,6 @@
 """Previews who could approve an action in a given scope and severity, and whether they can be reached.
 
-Read-only. Eligibility is checked with `may`, exactly as for a real vote.
+Read-only. Eligibility is checked with `may`, exactly as for a real approval.
 """
 
 from __future__ import annotations
@@ -106,11 +106,11 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
     )
     acknowledgers = pool.list_holders(policy_decision.told_after)
     return ApproverPreview(
-        policy_decision,
-        slots,
-        acknowledgers,
-        pool.describe_escalation(policy_decision),
-        pool.find_blocking_requesters(eligible_ids),
+        policy_decision=policy_decision,
+        slots=slots,
+        acknowledgers=acknowledgers,
+        escalation_levels=pool.describe_escalation(policy_decision),
+        blocking_requesters=pool.find_blocking_requesters(eligible_ids),
     )
 
 
@@ -118,13 +118,13 @@ def parse_query(organisation: Organisation, params: Mapping[str, Any], environme
     """Build the query from page or API parameters. Raises InvalidInputError naming the field."""
     kind, severity = params.get("kind") or "rollback.start", params.get("severity") or "P1"
     if kind not in REQUEST_KINDS:
-        raise InvalidInputError(f"kind: give one of {', '.join(REQUEST_KINDS)}.", field="kind")
+        raise InvalidInputError(f"kind: must be one of {', '.join(REQUEST_KINDS)}.", field="kind")
     if severity not in SEVERITIES:
-        raise InvalidInputError(f"severity: give one of {', '.join(SEVERITIES)}.", field="severity")
+        raise InvalidInputError(f"severity: must be one of {', '.join(SEVERITIES)}.", field="severity")
     procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
     slug = params.get("procedure") or ""
     if slug and slug not in procedures:
-        raise InvalidInputError("procedure: there is no such thing here.", code="unknown_reference", field="procedure")
+        raise InvalidInputError("procedure: not found.", code="unknown_reference", field="procedure")
     return PreviewQuery(kind, severity, procedures.get(slug), environment, frozenset(params.get("impacts") or ()))
 
 
@@ -217,17 +217,18 @@ class _CandidatePool:
 def _build_slot_preview(index: int, roles: Sequence[str], pool: _CandidatePool, is_unfillable: bool) -> SlotPreview:
     candidates, substitutes = pool.list_holders(roles), pool.list_substitutes(roles)
     role_labels = join_names([pool.names_by_role.get(role, role) for role in roles], "or")
-    return SlotPreview(
-        index + 1, role_labels, candidates, substitutes, _describe_gap(candidates, substitutes) if is_unfillable else ""
-    )
+    gap = _describe_gap(candidates, substitutes) if is_unfillable else ""
+    return SlotPreview(position=index + 1, roles=role_labels, candidates=candidates, substitutes=substitutes, gap=gap)
 
 
 def _describe_gap(candidates: Sequence[Candidate], substitutes: Sequence[Candidate]) -> str:
     substitute_note = (
-        " Only a substitute can, once the time is up." if any(candidate.can_vote for candidate in substitutes) else ""
+        " Only a backup approver can approve, once the request is overdue."
+        if any(candidate.can_vote for candidate in substitutes)
+        else ""
     )
     if not candidates:
-        return f"Nobody holds this role.{substitute_note}"
+        return f"This role has no members.{substitute_note}"
     if not any(candidate.can_vote for candidate in candidates):
-        return f"Nobody who holds it may cast this vote here.{substitute_note}"
-    return f"Everybody who could sit here is needed for another seat.{substitute_note}"
+        return f"No member of this role has permission to give this approval.{substitute_note}"
+    return f"All eligible users are needed for other required approvals.{substitute_note}"

@@ -36,7 +36,7 @@ from apps.timeline.models import Event
 
 REQUEST_KIND = "control.change"
 PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
-POLICY_NAME = "What loosens a control needs one more person"
+POLICY_NAME = "Weakening a control requires a second approver"
 EXPIRES_MINUTES = 7 * 24 * 60
 APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)
 RECENT_CHANGE_WINDOW = timedelta(days=14)
@@ -102,7 +102,7 @@ def apply_approved_change(approval_request: Question, by: Person | System) -> No
             CHANGE_HANDLERS[change.deed](approval_request.requester, change.arguments)
     except OperationalError as error:  # two changes blocked on each other's requests
         raise ApplicationError(
-            "Somebody else is changing who must approve just now. Nothing was changed; try again."
+            "Another change to the approval requirements is in progress. Nothing was changed. Try again."
         ) from error
     notify_approvers(approval_request, by)
 
@@ -134,14 +134,14 @@ def notify_approvers(approval_request: Question, by: Person | System) -> None:
 def withdraw(approval_request: Question, *, by: Person) -> None:
     """Withdraw a pending change. Raises ForbiddenError for anyone but the requester."""
     if approval_request.kind != REQUEST_KIND or approval_request.requester_id != by.pk:
-        raise ForbiddenError("Only the person who requested this can withdraw it.")
-    lifecycle.void(approval_request, by=by, reason="not wanted any more")
+        raise ForbiddenError("Only the requester can withdraw this request.")
+    lifecycle.void(approval_request, by=by, reason="no longer needed")
 
 
 def get_facts(approval_request: Question) -> list[Fact]:
     """Return the facts shown to the approver."""
-    detail_facts = [Fact("What it says", approval_request.rule_reason)] if approval_request.rule_reason else []
-    return [*detail_facts, Fact("What it does", "It loosens who must approve a change of production.")]
+    detail_facts = [Fact("Details", approval_request.rule_reason)] if approval_request.rule_reason else []
+    return [*detail_facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
 
 
 def describe_recent_changes(organisation_id: Any) -> list[str]:
@@ -196,8 +196,9 @@ def _filter_independent(approvers: Sequence[Person], by: Person, change: Sensiti
     if not independent_approvers:
         names = join_names([f"{person.name} ({person.email})" for person in approvers], "and")
         raise ApplicationError(
-            f"Somebody else has to approve: {change.title}. Only {names} could, who may be you or whom it is about. "
-            f"Nothing was changed. {COMMAND_HINT_MESSAGE}",
+            f"This change requires an independent approver: {change.title}. The only eligible approvers "
+            f"({names}) are affected by the change or may be duplicates of your account. Nothing was changed. "
+            f"{COMMAND_HINT_MESSAGE}",
             code="nobody_else",
         )
     return independent_approvers
@@ -276,7 +277,7 @@ def _enforce_removal_cooldown(by: Person) -> None:
         if approver_deactivated or approver_role_revoked or APPROVE in event.details.get("lost", []):
             cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
             raise ApplicationError(
-                f"Somebody else could approve this until lately ({event.text}) Nothing was changed. "
-                f"Let somebody else decide again, or wait: from {cooldown_end} on you may do it alone.",
+                f"Another approver was recently removed: {event.text} Nothing was changed. Restore an "
+                f"approver, or wait until {cooldown_end} to make this change without approval.",
                 code="others_removed",
             )

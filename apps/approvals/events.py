@@ -6,38 +6,45 @@ APPROVAL_REQUESTED = register_event_kind("question.asked", "{actor} requested ap
 REMINDER_SENT = register_event_kind("question.asked_again", "{actor} reminded {missing}: {title}")
 APPROVED = register_event_kind("question.approved", "{actor} approved as {role}{note}")
 REJECTED = register_event_kind("question.rejected", "{actor} rejected as {role}{note}")
-VOTE_WITHDRAWN = register_event_kind("question.vote_withdrawn", "{actor} withdrew their vote as {role}: {title}")
+VOTE_WITHDRAWN = register_event_kind("question.vote_withdrawn", "{actor} withdrew their decision as {role}: {title}")
 DUPLICATE_ACCOUNT_SUSPECTED = register_event_kind(
     "question.one_person_suspected",
-    "{actor} ({email}) may also be {other} ({other_email}): {same}. One more person must approve: {title}",
+    "{actor} ({email}) may be a duplicate of {other} ({other_email}): both have {same}. An additional "
+    "approval is required: {title}",
 )
 VOTE_LAPSED = register_event_kind(
-    "question.vote_lapsed", "{name}'s approval as {role} no longer counts: {because}. ({title})"
+    "question.vote_lapsed", "{name}'s approval as {role} is no longer valid: {because}. ({title})"
 )
-GRANTED = register_event_kind("question.granted", "Everybody needed has approved: {title}", verbose=True)
-PRE_APPROVED = register_event_kind("question.agreed_beforehand", "Approved beforehand by {names}: {title}")
+GRANTED = register_event_kind("question.granted", "All required approvals received: {title}", verbose=True)
+PRE_APPROVED = register_event_kind("question.agreed_beforehand", "Pre-approved by {names}: {title}")
 OVERDUE = register_event_kind("question.overdue", "Approval overdue: {title} (waiting for {missing}){standing_in}")
-ESCALATED = register_event_kind("question.rung_reached", "No decision for {minutes} min. Call {roles}: {title}")
-EXPIRED = register_event_kind("question.expired", "The approval request expired: {title}")
+ESCALATED = register_event_kind(
+    "question.rung_reached", "No decision after {minutes} min. Escalated to {roles}: {title}"
+)
+EXPIRED = register_event_kind("question.expired", "Approval request expired: {title}")
 VOIDED = register_event_kind("question.voided", "{actor} withdrew the approval request: {title} ({reason})")
 ACKNOWLEDGEMENT_REQUIRED = register_event_kind("debt.owed", "{names} must acknowledge: {title}")
 ACKNOWLEDGED = register_event_kind("debt.acknowledged", "{actor} acknowledged: {title}")
-ACKNOWLEDGEMENT_OVERDUE = register_event_kind("debt.missed", "{name} has not acknowledged: {title}")
+ACKNOWLEDGEMENT_OVERDUE = register_event_kind("debt.missed", "Acknowledgement from {name} is overdue: {title}")
 BREAK_GLASS_ENABLED = register_event_kind(
-    "break_glass.allowed", "{actor} allowed break-glass: one person may start a rollback without approval."
+    "break_glass.allowed", "{actor} enabled break-glass. One user can now start a rollback without approval."
 )
-BREAK_GLASS_DISABLED = register_event_kind("break_glass.forbidden", "{actor} switched break-glass off.")
+BREAK_GLASS_DISABLED = register_event_kind("break_glass.forbidden", "{actor} disabled break-glass.")
 BREAK_GLASS_OPENED = register_event_kind("break_glass.opened", "{actor} used break-glass in {environment}: {reason}")
 BREAK_GLASS_USED = register_event_kind(
     "break_glass.used", "{actor} started without approval: {title}. Missing approvals: {names}."
 )
 BREAK_GLASS_REVIEWED = register_event_kind(
-    "break_glass.reviewed", "{actor} reviewed the break-glass use of {name} in {environment}: {review}"
+    "break_glass.reviewed", "{actor} reviewed {name}'s break-glass session in {environment}: {review}"
 )
-RULE_CREATED = register_event_kind("rule.made", "{actor} made the rule “{name}”. {says}")
-RULE_CHANGED = register_event_kind("rule.changed", "{actor} changed the rule “{name}”. Before: {before} Now: {says}")
-RULE_RETIRED = register_event_kind("rule.retired", "{actor} retired the rule “{name}”. It said: {says}")
-DEFAULT_RULE_CREATED = register_event_kind("rule.shipped", "The rule “{name}” came with the product. {says}")
+RULE_CREATED = register_event_kind("rule.made", "{actor} created the approval rule “{name}”. {says}")
+RULE_CHANGED = register_event_kind(
+    "rule.changed", "{actor} updated the approval rule “{name}”. Before: {before} After: {says}"
+)
+RULE_RETIRED = register_event_kind(
+    "rule.retired", "{actor} retired the approval rule “{name}”. Previous definition: {says}"
+)
+DEFAULT_RULE_CREATED = register_event_kind("rule.shipped", "Default approval rule “{name}” was added. {says}")
 CONTROL_CHANGED = register_event_kind(
-    "control.changed", "{actor} approved, and {name} has loosened an approval rule: {title}."
+    "control.changed", "{actor} approved a change by {name} that weakens an approval control: {title}."
 )

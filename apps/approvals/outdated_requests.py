@@ -46,11 +46,10 @@ def lock_rules_exclusive(organisation: Organisation) -> set[Any]:
 def require_current_decision(policy_decision: PolicyDecision, organisation: Organisation) -> None:
     """Take the shared rules lock, and raise StaleRequestError if the rules no longer yield `policy_decision`."""
     lock_rules_shared(organisation.pk)
-    if get_effective_terms(
-        evaluate_situation(organisation.pk, policy_decision.situation, policy_decision.subject_policy).as_plan()
-    ) != get_effective_terms(policy_decision.as_plan()):
+    current_decision = evaluate_situation(organisation.pk, policy_decision.situation, policy_decision.subject_policy)
+    if get_effective_terms(current_decision.as_plan()) != get_effective_terms(policy_decision.as_plan()):
         raise approval_requests.StaleRequestError(
-            "An approval rule changed at this moment. Nothing was requested. Try again."
+            "An approval rule changed while you were submitting. The request was not created. Try again."
         )
 
 
@@ -87,7 +86,7 @@ def _lock_requests_nowait(request_ids: set[Any]) -> None:
             list(Question.objects.filter(pk__in=request_ids).select_for_update(nowait=True))
     except OperationalError as error:
         raise ApplicationError(
-            "Somebody is answering by this rule just now. Nothing was changed; try again."
+            "An approval under this rule is being submitted. Nothing was changed. Try again."
         ) from error
 
 

@@ -42,19 +42,19 @@ def resolve_voter_slot(
 
 def _get_denial_reason(person: Person | None, approval_request: Question, now: datetime) -> str:
     if person is None:
-        return "A service token never votes. Ask a person."
+        return "Service tokens cannot approve or reject requests."
     if person.organisation_id != approval_request.organisation_id or not person.active:
-        return "You are not one of the people who may vote on this."
+        return "You are not an eligible approver for this request."
     if approval_request.state == "open" and not approval_request.seats.all():
-        return "Nobody has to approve this. Open its page to start it."
+        return "This request does not need approval. Start it from its page."
     if approval_request.requester_id == person.pk:
         return "You cannot approve your own request."
     if approval_request.state != "open":
-        return f"This request is closed: {STATE_LABELS[approval_request.state]}."
+        return f"This request is closed ({STATE_LABELS[approval_request.state]})."
     if now >= approval_request.expires_at:
-        return "This request has expired. Submit it again."
+        return "This request has expired. Submit a new request."
     if any(vote.person_id == person.pk for vote in approval_request.votes.all()):
-        return f"You approved this. Still needed: {format_needed_roles(approval_request)}."
+        return f"You have already approved this request. Waiting for: {format_needed_roles(approval_request)}."
     return ""
 
 
@@ -74,25 +74,23 @@ def _explain_no_slot(candidate: Voter, approval_request: Question) -> str:
     substitute_slots = [slot for slot in open_slots if candidate.is_substitute_for(slot) and slot.substitutes_from]
     if substitute_slots and not candidate.get_permitted_roles(approval_request):
         return (
-            f"You are a substitute for {_format_slot_roles(substitute_slots, names)}, "
-            f"but may not {PERMISSION_LABELS[approval_request.right]} here."
+            f"You are a backup approver for {_format_slot_roles(substitute_slots, names)}, but you do not "
+            f"have permission to {PERMISSION_LABELS[approval_request.right]} here."
         )
     if substitute_slots:
         earliest_time = min(slot.substitutes_from for slot in substitute_slots if slot.substitutes_from)
         time_text = f"{timezone.localtime(earliest_time):%H:%M:%S %Z}"
         return (
-            f"You may vote for {_format_slot_roles(substitute_slots, names)} from {time_text}, "
-            "if nobody has voted by then."
+            f"You can act as backup approver for {_format_slot_roles(substitute_slots, names)} from "
+            f"{time_text} if no one has responded by then."
         )
     needed_slugs = {role for slot in open_slots for role in slot.roles}
     if held_slugs := sorted(needed_slugs & candidate.role_slugs):
-        return (
-            f"{join_names([names.get(role, role) for role in held_slugs], 'and')} may not "
-            f"{PERMISSION_LABELS[approval_request.right]} here."
-        )
+        held_names = join_names([names.get(role, role) for role in held_slugs], "and")
+        return f"As {held_names}, you do not have permission to {PERMISSION_LABELS[approval_request.right]} here."
     if any(not slot.roles for slot in open_slots):
-        return f"You may not {PERMISSION_LABELS[approval_request.right]} here."
-    return f"This needs {_format_slot_roles(open_slots, names)}, and you hold none of these roles."
+        return f"You do not have permission to {PERMISSION_LABELS[approval_request.right]} here."
+    return f"You do not have a required role. This request needs approval from {_format_slot_roles(open_slots, names)}."
 
 
 def find_slot(
@@ -130,9 +128,9 @@ def format_needed_roles(approval_request: Question) -> str:
 
 def _format_slot_roles(slots: Sequence[Seat], names: dict[str, str]) -> str:
     if not slots:
-        return "nobody any more"
+        return "no one"
     slugs = dict.fromkeys(role for slot in slots for role in slot.roles)
-    return join_names([names.get(slug, slug) for slug in slugs], "or") or "anybody with the right"
+    return join_names([names.get(slug, slug) for slug in slugs], "or") or "any approver"
 
 
 def get_role_names(organisation_id: Any) -> dict[str, str]:

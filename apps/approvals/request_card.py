@@ -95,7 +95,7 @@ def build_card(approval_request: Question) -> dict[str, Any]:
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
         "agreed": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
         "needed": len(slots),
-        "all_needed": "both needed" if len(slots) == 2 else "all needed" if len(slots) > 2 else "",
+        "all_needed": "both required" if len(slots) == 2 else "all required" if len(slots) > 2 else "",
         "asker": approval_request.requester,
         "mark": STATE_BADGES.get(approval_request.state, approval_request.state),
         "standing_by": any(slot.substitutes for slot in slots),
@@ -151,26 +151,26 @@ def _get_holder_names(approval_request: Question, pending_slots: Sequence[Seat])
 def _build_unvoted_row(
     approval_request: Question, roles: Sequence[str], names_by_role: Mapping[str, str], holders: Mapping[str, list[str]]
 ) -> dict[str, Any]:
-    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "Anybody with the right"
+    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
         role_label = f"any of {len(roles)} roles"
     if approval_request.state != "open":
-        status_label = "Passed over" if approval_request.break_glass_id else "Not answered"
-        return {"state": "cannot", "name": role_label, "role": "no vote was given", "word": status_label}
+        status_label = "Bypassed" if approval_request.break_glass_id else "No response"
+        return {"state": "cannot", "name": role_label, "role": "no decision submitted", "word": status_label}
     approver_names = sorted({name for role in roles for name in holders.get(role, [])})
     if roles and not approver_names:
-        vacancy_label = "Nobody else holds this role" if approval_request.involved else "Nobody holds this role"
-        return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "give it to somebody"}
+        vacancy_label = "This role has no other members" if approval_request.involved else "This role has no members"
+        return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
     names_label = ", ".join(approver_names[:4]) + (
         f" and {len(approver_names) - 4} more" if len(approver_names) > 4 else ""
     )
-    return {"state": "waiting", "name": names_label or "Anybody else", "role": role_label}
+    return {"state": "waiting", "name": names_label or "Anyone but the requester", "role": role_label}
 
 
 def _build_reminder_fields(
     approval_request: Question, position: int, reminder_times: Mapping[int, datetime]
 ) -> dict[str, Any]:
-    """Return the data for a pending slot's "Ask again" button, with the time of the last reminder."""
+    """Return the data for a pending slot's reminder button, with the time of the last reminder."""
     return {"seat": position, "reminded": reminder_times.get(position)} if approval_request.state == "open" else {}
 
 

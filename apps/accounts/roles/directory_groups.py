@@ -29,16 +29,16 @@ def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Actor
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     if role.organisation_id != organisation.pk:
-        raise InvalidInputError("role: there is no such thing here.", code="unknown_reference", field="role")
+        raise InvalidInputError("role: not found.", code="unknown_reference", field="role")
     group_name = group.strip()
     if not group_name or len(group_name) > 200:
         raise InvalidInputError(
-            "group: write its name as the sign-in service does, at most 200 characters.", field="group"
+            "group: enter the name exactly as your identity provider sends it (at most 200 characters).", field="group"
         )
     if GroupMapping.objects.filter(organisation=organisation, provider=PROVIDER, group=group_name, role=role).exists():
-        raise InvalidInputError(f"group: {group_name} already gives {role.name}.", field="group")
+        raise InvalidInputError(f"group: {group_name} is already mapped to {role.name}.", field="group")
     arguments = {"group": group_name, "role": str(role.pk)}
-    title = f"Give {role.name} to the group {group_name} of the sign-in service"
+    title = f"Map the SSO group {group_name} to the {role.name} role"
     change = SensitiveChange("group.map", organisation, title, arguments, frozenset(get_role_permissions(role)))
     return None if request_second_approval(change, by=by) else _create_mapping(organisation, group_name, role, by)
 
@@ -48,7 +48,7 @@ def apply_approved_mapping(by: Person, arguments: Mapping[str, Any]) -> None:
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
     if role is None:
-        raise ApplicationError("The role is gone. Nothing was changed.")
+        raise ApplicationError("The role no longer exists. Nothing was changed.")
     _create_mapping(by.organisation, arguments["group"], role, by)
 
 
@@ -59,7 +59,7 @@ def _create_mapping(organisation: Organisation, group_name: str, role: Role, by:
                 organisation=organisation, provider=PROVIDER, group=group_name, role=role
             )
     except IntegrityError as error:
-        raise InvalidInputError(f"group: {group_name} already gives {role.name}.", field="group") from error
+        raise InvalidInputError(f"group: {group_name} is already mapped to {role.name}.", field="group") from error
     record_event(GROUP_MAPPED, role, by=by, role=role.name, group=group_name)
     return mapping
 

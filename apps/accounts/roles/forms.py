@@ -25,27 +25,30 @@ class RoleForm(forms.Form):
 
     name = forms.CharField(label="Name", max_length=120)
     duties = forms.CharField(
-        label="Duties",
+        label="Responsibilities",
         max_length=2000,
         required=False,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="One sentence that everybody understands at 3 a.m.",
+        help_text="Describe the role in one sentence.",
     )
     rights = forms.MultipleChoiceField(
-        label="May, everywhere here", required=False, choices=PERMISSION_CHOICES, widget=forms.CheckboxSelectMultiple
+        label="Organisation-wide permissions",
+        required=False,
+        choices=PERMISSION_CHOICES,
+        widget=forms.CheckboxSelectMultiple,
     )
 
 
 class GrantForm(forms.Form):
     """A role's permissions in a single service or environment."""
 
-    place = PickerField(label="Where")
+    place = PickerField(label="Service or environment")
     rights = forms.MultipleChoiceField(
-        label="May there",
+        label="Permissions",
         required=False,
         choices=SCOPED_PERMISSION_CHOICES,
         widget=forms.CheckboxSelectMultiple,
-        help_text="Nothing ticked takes back what was given there.",
+        help_text="Clear all checkboxes to remove the grant.",
     )
 
     def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
@@ -58,14 +61,12 @@ class SubstitutesForm(forms.Form):
 
     def __init__(self, role: Role, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        people_picker, substitute_ids = (
-            get_picker("people", person),
-            list(role.substitutes.values_list("person_id", flat=True)),
-        )
+        people_picker = get_picker("people", person)
+        substitute_ids = list(role.substitutes.values_list("person_id", flat=True))
         people_picker.preload(substitute_ids)
-        for index, label in enumerate(("First", "Then", "At last")[:SUBSTITUTE_FIELD_COUNT]):
+        for index, label in enumerate(("First backup", "Second backup", "Third backup")[:SUBSTITUTE_FIELD_COUNT]):
             name, initial = f"person_{index}", substitute_ids[index] if index < len(substitute_ids) else None
-            self.fields[name] = PickerField(label=label, required=False, empty="Nobody", initial=initial)
+            self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=initial)
             bind_pickers(self, **{name: people_picker})
 
     @property

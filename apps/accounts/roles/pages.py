@@ -16,15 +16,15 @@ from apps.accounts.visibility import can_see
 
 
 def get_roles(organisation: Organisation) -> QuerySet[Role]:
-    """Return the roles by name, with substitutes (`standing_in`) and grants (`given_in`) prefetched."""
+    """Return the roles by name, with `prefetched_substitutes` and `prefetched_grants` set."""
     substitutes = Substitute.objects.select_related("person__user").order_by("position")
     grants = Grant.objects.select_related("service", "environment__service")
     return (
         Role.objects.filter(organisation=organisation)
         .order_by("name")
         .prefetch_related(
-            Prefetch("substitutes", substitutes, "standing_in"),
-            Prefetch("grants", grants, "given_in"),
+            Prefetch("substitutes", substitutes, to_attr="prefetched_substitutes"),
+            Prefetch("grants", grants, to_attr="prefetched_grants"),
         )
     )
 
@@ -49,7 +49,7 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
         "permission_labels": _get_permission_labels(staffing.role.rights),
         "scoped_grants": [
             (grant, _get_permission_labels(grant.rights))
-            for grant in prefetched_role.given_in
+            for grant in prefetched_role.prefetched_grants
             if can_see(viewer, grant)
         ],
         "may_administer": may(viewer, ADMINISTER),

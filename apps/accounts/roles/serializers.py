@@ -50,9 +50,9 @@ def role_as_json(role: Any, viewer: Principal) -> dict[str, Any]:
         "name": role.name,
         "duties": role.duties,
         "rights": role.rights,
-        "grants": [_serialize_grant(grant) for grant in role.given_in if can_see(viewer, grant)],
+        "grants": [_serialize_grant(grant) for grant in role.prefetched_grants if can_see(viewer, grant)],
         "people": role.holder_ids,
-        "substitutes": [str(substitute.person_id) for substitute in role.standing_in],
+        "substitutes": [str(substitute.person_id) for substitute in role.prefetched_substitutes],
         "html_url": settings.BASE_URL + reverse("accounts:role", args=[role.slug]),
     }
 

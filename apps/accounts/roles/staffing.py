@@ -67,7 +67,7 @@ def list_requirements(viewer: Person) -> list[RoleRequirement]:
 def assess_staffing(
     roles: Iterable[Role], people: Iterable[Holder], requirements: Sequence[RoleRequirement]
 ) -> list[RoleStaffing]:
-    """Return the staffing of each role. The roles must have `standing_in` prefetched."""
+    """Return the staffing of each role. The roles must have `prefetched_substitutes` prefetched."""
     roles_by_slug = {role.slug: role for role in roles}
     holders_by_role: dict[Any, list[Holder]] = defaultdict(list)
     for person in people:
@@ -89,20 +89,17 @@ def _assess_role(
 ) -> RoleStaffing:
     """Check a role against the requirements that name it. `filled_slugs` are the roles with at least one holder."""
     sources = sorted({requirement.source for requirement in requirements})
-    substitutes = [substitute.person for substitute in role.standing_in if substitute.person.active]
+    substitutes = [substitute.person for substitute in role.prefetched_substitutes if substitute.person.active]
     staffing = RoleStaffing(role, holders, substitutes, sources)
     exclusive_sources = [requirement.source for requirement in requirements if requirement.roles == (role.slug,)]
     unmet_sources = [requirement.source for requirement in requirements if filled_slugs.isdisjoint(requirement.roles)]
     if unmet_sources:
-        staffing.gaps.append(
-            f"Nobody holds it, and {_summarise_names(unmet_sources)} "
-            f"{'needs' if len(set(unmet_sources)) == 1 else 'need'} it."
-        )
+        staffing.gaps.append(f"This role has no members but is required by {_summarise_names(unmet_sources)}.")
     if len(holders) == 1 and not substitutes and exclusive_sources:
-        staffing.gaps.append(f"{holders[0].name} holds it alone, with nobody named to stand in.")
+        staffing.gaps.append(f"{holders[0].name} is the only member, and the role has no backup approver.")
     if sources:
         staffing.gaps += [
-            f"{person.name} cannot be reached: no phone number, and never signed in."
+            f"{person.name} is unreachable: they have no phone number and have never signed in."
             for person in holders
             if not person.is_reachable
         ]

@@ -58,7 +58,7 @@ def update_role(request: Request, slug: str) -> HttpResponse:
         with capture_form_errors(form):
             changes.change_role(role, by=request.person, **form.cleaned_data)
             if not list_pending_changes(role):
-                messages.success(request, "It counts from the next thing anybody does.")
+                messages.success(request, "Role saved. Changes take effect immediately.")
             return redirect("accounts:role", role.slug)
     return _render_role(request, role, status=422, role_form=form)
 
@@ -106,7 +106,7 @@ def _render_role(request: Request, role: Role, *, status: int = 200, **bound_for
         request,
         context["staffing"].holders,
         get_text=lambda holder: f"{holder.name} {holder.email}",
-        singular="person",
-        plural="people",
+        singular="user",
+        plural="users",
     )
     return render(request, "accounts/role.html", {**context, "holders": holders, **bound_forms}, status=status)

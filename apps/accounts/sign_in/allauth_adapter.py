@@ -25,7 +25,7 @@ from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
 
 log = logging.getLogger("apps.accounts")
-EMAIL_THREAD_NAME = "mailing a link"
+EMAIL_THREAD_NAME = "password-reset-email"
 
 
 class AccountAdapter(DefaultAccountAdapter):
@@ -33,9 +33,9 @@ class AccountAdapter(DefaultAccountAdapter):
 
     error_messages = {
         **DefaultAccountAdapter.error_messages,
-        "email_password_mismatch": "Wrong email or password. Try again, or reset your password.",
-        "too_many_login_attempts": "Too many tries. Wait 15 minutes, or reset the password.",
-        "incorrect_password": "This is not your password.",
+        "email_password_mismatch": "Incorrect email or password. Try again or reset your password.",
+        "too_many_login_attempts": "Too many failed attempts. Try again in 15 minutes or reset your password.",
+        "incorrect_password": "Incorrect password.",
     }
 
     def is_open_for_signup(self, request: HttpRequest) -> bool:
@@ -65,7 +65,7 @@ class AccountAdapter(DefaultAccountAdapter):
         try:
             self.send_mail("account/email/password_reset_key", email, context)
         except (SMTPException, OSError):
-            log.exception("The link to choose a new password could not be mailed.")
+            log.exception("Failed to send the password reset email.")
         finally:
             connections.close_all()
 

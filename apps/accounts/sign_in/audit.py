@@ -24,16 +24,16 @@ from apps.timeline.models import Event
 
 FAILURE_EVENT_INTERVAL = timedelta(minutes=15)
 BATCH_SIZE = 500  # emails per round
-WRONG_PASSWORD, WRONG_FACTOR = "wrong password", "wrong second factor"
-REAUTHENTICATION_FAILED, DEACTIVATED = "wrong proof when asked again", "deactivated"
-SSO_REJECTED = "not accepted from the sign-in service"
-METHOD_LABELS = {"totp": "a code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
+WRONG_PASSWORD, WRONG_FACTOR = "incorrect password", "two-factor authentication failed"
+REAUTHENTICATION_FAILED, DEACTIVATED = "reauthentication failed", "deactivated"
+SSO_REJECTED = "SSO sign-in rejected"
+METHOD_LABELS = {"totp": "an authentication code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
 
 
 def record_sign_in(request: HttpRequest, user: Any) -> None:
     """Record a sign-in in each organisation where the user is active. Must run in a transaction."""
     browser = sessions.describe_user_agent(request.headers.get("User-Agent", ""))
-    client_ip = rate_limits.get_client_ip(request) or "this machine"
+    client_ip = rate_limits.get_client_ip(request) or "localhost"
     organisation_count = sessions.record_account_event(
         SIGNED_IN, user, ways=_describe_auth_methods(request, user), browser=browser, place=client_ip
     )
@@ -79,9 +79,9 @@ def _record_failures_for(email: str) -> int:
             person,
             by=SYSTEM,
             name=person.name,
-            tries=f"{len(attempts)} tries" if is_plural else "A try",
+            tries=f"{len(attempts)} attempts" if is_plural else "An attempt",
             reasons=_join_unique(attempt.because for attempt in attempts),
-            places=_join_unique(attempt.came_from or "this machine" for attempt in attempts),
+            places=_join_unique(attempt.came_from or "localhost" for attempt in attempts),
             count=len(attempts),
             since=attempts[0].at,
             until=attempts[-1].at,
@@ -107,11 +107,11 @@ def _try_lock_email(email: str) -> bool:
 
 
 def _describe_auth_methods(request: HttpRequest, user: Any) -> str:
-    """Describe how the user authenticated, such as "password and a code"."""
+    """Describe how the user authenticated, such as "password and an authentication code"."""
     labels = []
     for auth_record in get_authentication_records(request, user):
         if auth_record.get("method") == "socialaccount":
-            labels.append(settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "a sign-in service")
+            labels.append(settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "single sign-on")
         else:
             labels.append(METHOD_LABELS.get(str(auth_record.get("type")), str(auth_record.get("method"))))
     return " and ".join(dict.fromkeys(labels)) or "a link"

@@ -33,10 +33,10 @@ class ProviderLogin(TypedDict):
     logout_markers: dict[str, str]  # those that existed when the user returned from the provider
 
 
-def describe_login(conversation: single_sign_on.OidcAdapter) -> ProviderLogin:
+def describe_login(adapter: single_sign_on.OidcAdapter) -> ProviderLogin:
     """Return the provider's login from a completed callback."""
-    uid, sid = conversation.uid, conversation.sso_session_id
-    return {"uid": uid, "sid": sid, "auth_time": conversation.auth_time, "logout_markers": _get_markers(uid, sid)}
+    uid, sid = adapter.uid, adapter.sso_session_id
+    return {"uid": uid, "sid": sid, "auth_time": adapter.auth_time, "logout_markers": _get_markers(uid, sid)}
 
 
 def is_logged_out(login: ProviderLogin) -> bool:
@@ -90,6 +90,7 @@ def _find_session_keys(user: User, sso_session_id: str) -> list[str]:
 
 
 def _matches(session_data: dict[str, Any], sid: str) -> bool:
+    """Return whether a local session was started from the SSO session `sid`."""
     if SSO_SESSION_ID_KEY in session_data:
         return bool(session_data[SSO_SESSION_ID_KEY] == sid)
     # Version 0.1.0 did not store the sid after a second factor. Such a session may be the one that is meant.

@@ -48,12 +48,11 @@ def get_groups(claims: Claims, claim_name: str) -> frozenset[str] | None:
     with no groups, so a missing claim without that hint means no groups.
     """
     distributed_claims = claims.get("_claim_names")
-    has_overage = (isinstance(distributed_claims, Mapping) and claim_name in distributed_claims) or claims.get(
-        "hasgroups"
-    ) in TRUE_VALUES
-    return (
-        None if claim_name not in claims and has_overage else directory_groups.parse_group_claim(claims.get(claim_name))
-    )
+    is_distributed = isinstance(distributed_claims, Mapping) and claim_name in distributed_claims
+    has_overage = is_distributed or claims.get("hasgroups") in TRUE_VALUES
+    if claim_name not in claims and has_overage:
+        return None
+    return directory_groups.parse_group_claim(claims.get(claim_name))
 
 
 def is_complete(claims: Claims, groups_claim: str) -> bool:

@@ -24,7 +24,9 @@ LINK_LIFETIME = timedelta(minutes=30)
 def create_link() -> str:
     """Return a new setup URL and invalidate older ones. Raises ApplicationError if an organisation exists."""
     if Organisation.objects.exists():
-        raise ApplicationError("There is already an organisation; its administrator lets people in. No link was made.")
+        raise ApplicationError(
+            "No setup link was created because an organisation already exists. Ask its administrator for an invitation."
+        )
     SetUpLink.objects.filter(used_at=None).delete()
     secret = secrets.token_urlsafe(32)
     SetUpLink.objects.create(secret_hash=_hash_secret(secret), expires_at=timezone.now() + LINK_LIFETIME)
@@ -37,7 +39,7 @@ def get_valid_link(secret: str) -> SetUpLink:
         secret_hash=_hash_secret(secret), used_at=None, expires_at__gt=timezone.now()
     ).first()
     if link is None or Organisation.objects.exists():
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     return link
 
 

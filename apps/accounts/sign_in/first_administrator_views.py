@@ -50,14 +50,15 @@ class SetUpForm(forms.Form):
 
     organisation = forms.CharField(label="Organisation", max_length=200)
     slug = forms.SlugField(
-        label="Short name",
+        label="Slug",
         max_length=60,
         required=False,
-        help_text="Small letters, digits and hyphens; made from the name when it is empty. It stays.",
+        help_text="Lowercase letters, digits and hyphens. Generated from the name if left empty. Cannot be changed "
+        "later.",
     )
     time_zone = forms.ChoiceField(
         label="Time zone",
-        choices=[("UTC", "UTC"), *((z, z) for z in SELECTABLE_ZONES)],
+        choices=[("UTC", "UTC"), *((zone, zone) for zone in SELECTABLE_ZONES)],
         widget=forms.Select({"data-own-time-zone": ""}),
     )
     name = forms.CharField(label="Your name", max_length=200)
@@ -65,7 +66,7 @@ class SetUpForm(forms.Form):
     password = forms.CharField(
         label="Password",
         strip=False,
-        help_text="At least 10 characters; a sentence is best.",
+        help_text="At least 10 characters. A passphrase is recommended.",
         widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
     )
 

@@ -32,7 +32,7 @@ def verify_id_token(
     """Return the claims of an ID token. Raises InvalidTokenError if any check fails."""
     claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_ID_CLAIMS)
     if not nonce or not hmac.compare_digest(str(claims["nonce"]).encode(), nonce.encode()):
-        raise InvalidTokenError("Its answer belongs to another sign-in.")
+        raise InvalidTokenError("The ID token's nonce does not match this sign-in attempt.")
     return claims
 
 
@@ -45,7 +45,7 @@ def verify_logout_token(token: str, *, keys: Sequence[dict[str, Any]], issuer: s
     claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_LOGOUT_CLAIMS)
     events = claims["events"]
     if "nonce" in claims or not isinstance(events, dict) or not isinstance(events.get(LOGOUT_EVENT), dict):
-        raise InvalidTokenError("This is no logout token.")
+        raise InvalidTokenError("The token is not a valid logout token.")
     return claims
 
 
@@ -57,7 +57,7 @@ def _decode_and_verify(
         header = jwt.get_unverified_header(token)
         algorithm = str(header.get("alg"))
         if algorithm not in ALLOWED_ALGORITHMS:
-            raise InvalidTokenError("Its answer is not signed in a way that is accepted here.")
+            raise InvalidTokenError("The identity provider's token uses an unsupported signing algorithm.")
         claims = jwt.decode(
             token,
             _select_signing_key(keys, header.get("kid"), algorithm),
@@ -70,7 +70,7 @@ def _decode_and_verify(
     except jwt.PyJWTError as error:
         raise InvalidTokenError(_describe_jwt_error(error)) from None
     if claims.get("azp", client_id) != client_id or (isinstance(claims["aud"], list) and len(claims["aud"]) > 1):
-        raise InvalidTokenError("Its answer was meant for another application.")
+        raise InvalidTokenError("The identity provider's token was issued for another application.")
     return dict(claims)
 
 
@@ -80,18 +80,18 @@ def _select_signing_key(keys: Sequence[dict[str, Any]], kid: object, algorithm: 
         key for key in signing_keys if key.get("alg", algorithm) == algorithm and (not kid or key.get("kid") == kid)
     ]
     if len(matching_keys) != 1:
-        raise InvalidTokenError("Its answer is signed with a key that it does not publish.")
+        raise InvalidTokenError("The identity provider's token is signed with an unknown key.")
     return jwt.PyJWK(matching_keys[0], algorithm=algorithm)
 
 
 def _describe_jwt_error(error: jwt.PyJWTError) -> str:
     messages_by_type = {
-        jwt.ExpiredSignatureError: "Its answer is too old.",
-        jwt.InvalidAudienceError: "Its answer was meant for another application.",
-        jwt.InvalidIssuerError: "Its answer comes from another service.",
-        jwt.InvalidSignatureError: "The signature of its answer is wrong.",
+        jwt.ExpiredSignatureError: "The identity provider's token has expired.",
+        jwt.InvalidAudienceError: "The identity provider's token was issued for another application.",
+        jwt.InvalidIssuerError: "The token's issuer does not match the configured identity provider.",
+        jwt.InvalidSignatureError: "The identity provider's token has an invalid signature.",
     }
     return next(
         (message for error_type, message in messages_by_type.items() if isinstance(error, error_type)),
-        "Its answer cannot be read.",
+        "The identity provider's token is invalid.",
     )

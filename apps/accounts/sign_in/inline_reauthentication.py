@@ -27,4 +27,4 @@ def verify_inline_password(request: HttpRequest) -> str:
         reauthentication.complete_reauthentication(request, form)
         return ""
     audit.queue_failure(request, user.email, audit.REAUTHENTICATION_FAILED)
-    return " ".join(form.errors.get("password", ["This password is not right."]))
+    return " ".join(form.errors.get("password", ["Incorrect password."]))

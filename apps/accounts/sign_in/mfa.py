@@ -48,11 +48,11 @@ def list_factors(user: Any) -> list[Factor]:
     )
     return [
         Factor(
-            authenticator.pk,
-            authenticator.type == Authenticator.Type.WEBAUTHN,
-            _get_display_name(authenticator),
-            authenticator.created_at,
-            authenticator.last_used_at,
+            id=authenticator.pk,
+            is_passkey=authenticator.type == Authenticator.Type.WEBAUTHN,
+            name=_get_display_name(authenticator),
+            added_at=authenticator.created_at,
+            used_at=authenticator.last_used_at,
         )
         for authenticator in authenticators
     ]
@@ -86,7 +86,7 @@ def add_authenticator_app(request: HttpRequest, secret: str) -> list[str]:
     """Activate a verified TOTP secret. Return new recovery codes, or [] if the user already has some."""
     user = _lock_user(request)
     if Authenticator.objects.filter(user=user, type=Authenticator.Type.TOTP).exists():
-        raise ApplicationError("There is an authenticator app already. Remove it first.")
+        raise ApplicationError("An authenticator app is already set up. Remove it before adding another.")
     TOTP.activate(user, secret)
     clear_totp_secret(request)
     sessions.record_account_event(FACTOR_ADDED, user, factor=TOTP_LABEL)
@@ -98,7 +98,9 @@ def add_passkey(request: HttpRequest, name: str, credential: dict[str, Any]) -> 
     """Save a passkey. Return new recovery codes, or [] if the user already has some."""
     user = _lock_user(request)
     if Authenticator.objects.filter(user=user, type=Authenticator.Type.WEBAUTHN).count() >= MAX_PASSKEYS:
-        raise ApplicationError(f"There are {MAX_PASSKEYS} passkeys already. Remove one first.")
+        raise ApplicationError(
+            f"You have reached the limit of {MAX_PASSKEYS} passkeys. Remove one before adding another."
+        )
     WebAuthn.add(user, name, credential)
     sessions.record_account_event(FACTOR_ADDED, user, factor=f"the passkey {name}")
     return _create_codes_if_missing(user)
@@ -122,7 +124,7 @@ def regenerate_recovery_codes(request: HttpRequest) -> list[str]:
     user = _lock_user(request)
     authenticators = Authenticator.objects.filter(user=user)
     if not authenticators.exclude(type=Authenticator.Type.RECOVERY_CODES).exists():
-        raise ApplicationError("Recovery codes stand in for an authenticator app or a passkey. Set one up first.")
+        raise ApplicationError("Set up an authenticator app or a passkey before generating recovery codes.")
     authenticators.filter(type=Authenticator.Type.RECOVERY_CODES).delete()
     sessions.record_account_event(RECOVERY_CODES_REGENERATED, user)
     return _create_codes_if_missing(user)
@@ -136,11 +138,14 @@ def reset_factors(person: Person, *, by: Person | System) -> None:
     """
     may(by, ADMINISTER, person).raise_if_denied()
     if person.membership != Membership.ACCEPTED:
-        raise ApplicationError(f"{person.name} has not accepted your invitation. Nothing of their account was changed.")
+        raise ApplicationError(f"{person.name} has not accepted the invitation. Nothing was changed.")
     if person.user is None or not Authenticator.objects.filter(user=person.user).exists():
-        raise ApplicationError(f"{person.name} has no second factor.")
+        raise ApplicationError(f"{person.name} has not set up two-factor authentication.")
     if [membership for membership in list_active_people(person.user) if membership.pk != person.pk]:
-        raise ApplicationError(f"{person.name} signs in to other organisations with it too. They need a recovery code.")
+        raise ApplicationError(
+            f"Cannot reset two-factor authentication because {person.name} also belongs to other organisations. "
+            "They must use a recovery code."
+        )
     Authenticator.objects.filter(user=person.user).delete()
     sessions.revoke(person.user)
     record_event(MFA_RESET, person, by=by, name=person.name)

@@ -62,8 +62,8 @@ def authenticate(request: HttpRequest) -> HttpResponse:
         audit.queue_failure(request, stage.login.user.email, audit.WRONG_FACTOR)
     code_form = bound_form if isinstance(bound_form, AuthenticateForm) else AuthenticateForm(user=stage.login.user)
     code_form.fields["code"].widget.attrs.pop("placeholder", None)
-    passkey_flags = {factor.is_passkey for factor in mfa.list_factors(stage.login.user)}
-    context = {"form": code_form, "has_passkey": True in passkey_flags, "submitted_form": bound_form}
+    has_passkey = any(factor.is_passkey for factor in mfa.list_factors(stage.login.user))
+    context = {"form": code_form, "has_passkey": has_passkey, "submitted_form": bound_form}
     return rate_limits.apply_rate_limit_status(render(request, "mfa/authenticate.html", context), bound_form)
 
 
@@ -75,7 +75,7 @@ def sign_in_by_passkey(request: HttpRequest) -> HttpResponse:
     """Sign in with a passkey alone, which the user has unlocked with biometrics or a PIN."""
     form = LoginWebAuthnForm(data=mfa.sanitise_credential(request.POST, AuthenticationResponse))
     if not form.is_valid():
-        messages.error(request, "This passkey is not known here. Sign in with the password.")
+        messages.error(request, "Passkey not recognised. Sign in with your password.")
         return redirect("account_login")
     authenticator = form.cleaned_data["credential"]
     return flows.perform_passwordless_login(
@@ -92,7 +92,7 @@ def add_authenticator_app(request: Request) -> HttpResponse:
     form.fields["code"].widget.attrs.pop("placeholder", None)
     if form.is_bound and form.is_valid():
         return _render_recovery_codes(
-            request, mfa.add_authenticator_app(request, form.secret), "The authenticator app is set up."
+            request, mfa.add_authenticator_app(request, form.secret), "Authenticator app added."
         )
     adapter = get_adapter()
     qr_svg = adapter.build_totp_svg(adapter.build_totp_url(request.user, form.secret))
@@ -114,7 +114,7 @@ def add_passkey(request: Request) -> HttpResponse:
     if has_credential and form.is_valid():
         cleaned_data = form.cleaned_data
         codes = mfa.add_passkey(request, cleaned_data["name"][:80], cleaned_data["credential"])
-        return _render_recovery_codes(request, codes, "The passkey is set up.")
+        return _render_recovery_codes(request, codes, "Passkey added.")
     return render(request, "mfa/passkey.html", {"form": form}, status=400 if has_credential else 200)
 
 
@@ -133,9 +133,9 @@ def remove_factor(request: Request, factor_id: int) -> HttpResponse:
     factor_types = (Authenticator.Type.TOTP, Authenticator.Type.WEBAUTHN)
     authenticator = Authenticator.objects.filter(user=request.user, type__in=factor_types, pk=factor_id).first()
     if authenticator is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     mfa.remove_factor(request, authenticator)
-    messages.info(request, "It is removed.")
+    messages.info(request, "Two-factor authentication method removed.")
     return redirect(PROFILE_VIEW)
 
 
@@ -144,7 +144,11 @@ def remove_factor(request: Request, factor_id: int) -> HttpResponse:
 def regenerate_recovery_codes(request: Request) -> HttpResponse:
     """Generate and show new recovery codes, invalidating the old ones."""
     require_recent_sign_in(request, next_url=reverse(PROFILE_VIEW))
-    return _render_recovery_codes(request, mfa.regenerate_recovery_codes(request), "The old codes no longer work.")
+    return _render_recovery_codes(
+        request,
+        mfa.regenerate_recovery_codes(request),
+        "New recovery codes generated. Your previous codes no longer work.",
+    )
 
 
 def _require_reauthentication(request: Request) -> None:

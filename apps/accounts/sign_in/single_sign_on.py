@@ -56,7 +56,7 @@ def is_configured() -> bool:
 def get_config() -> Any:
     """Return the SSO settings: issuer, client, name and groups claim. Raises SocialApp.DoesNotExist if unset."""
     if settings.SINGLE_SIGN_ON is None:
-        raise SocialApp.DoesNotExist("No sign-in service is set up.")
+        raise SocialApp.DoesNotExist("Single sign-on is not configured.")
     return settings.SINGLE_SIGN_ON
 
 
@@ -85,7 +85,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
         """The provider's discovery document. Raises OAuth2Error if its issuer does not match."""
         discovery_document = super().openid_config
         if discovery_document.get("issuer") != get_config().issuer:
-            raise OAuth2Error("The service calls itself by another name than OIDC_ISSUER.")
+            raise OAuth2Error("The issuer in the identity provider's discovery document does not match OIDC_ISSUER.")
         return discovery_document
 
     def get_callback_url(self, request: HttpRequest, app: SocialApp) -> str:
@@ -125,7 +125,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
             return claims
         userinfo = self._fetch_user_info(token.token)
         if userinfo.get("sub") != claims["sub"]:
-            raise OAuth2Error("It answered about somebody else.")
+            raise OAuth2Error("The identity provider's userinfo response does not match the subject of the ID token.")
         return oidc_claims.merge_userinfo(claims, userinfo)
 
 
@@ -190,11 +190,15 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
         """Respond with a page that explains why sign-in failed."""
         if exception is not None:
             log.warning("Single sign-on failed: %s", exception)
-            reason = str(exception) if isinstance(exception, OAuth2Error) else "Its answer cannot be read."
+            reason = (
+                str(exception)
+                if isinstance(exception, OAuth2Error)
+                else "Could not process the identity provider's response."
+            )
         elif error == AuthError.CANCELLED:
-            reason = "You left it before it could say who you are."
+            reason = "Sign-in was cancelled."
         else:
-            reason = "The answer belongs to no sign-in that was begun in this browser."
+            reason = "The identity provider's response does not match a sign-in started in this browser."
         raise ImmediateHttpResponse(render_rejection(request, reason))
 
 
@@ -221,7 +225,7 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: dict
     people = list_active_people(user) if user else []
     if user is None or not user.is_active or not (people or membership.list_invitations(user)):
         raise SignInRejectedError(
-            "Your account here is deactivated. An administrator of your organisation can let you in again."
+            "Your account is deactivated. Ask an administrator of your organisation to reactivate it."
         )
     if not sociallogin.is_existing:
         _link_account(sociallogin, user, people)
@@ -235,23 +239,20 @@ def _find_user_by_email(claims: dict[str, Any]) -> User:
     email = oidc_claims.get_email(claims)
     if not email:
         raise SignInRejectedError(
-            "The service did not say your address, so nobody can be found here. Its administrator can let it send the "
-            "claim email."
+            "The identity provider did not send your email address. Ask its administrator to enable the email claim."
         )
     if not (get_config().trusts_emails or oidc_claims.is_email_verified(claims)):
         raise SignInRejectedError(
-            f"The service has not verified that {email} is yours. Verify it there, then sign in again. Where it never "
-            "says so, the operator of this installation can trust its addresses: OIDC_TRUST_ADDRESSES."
+            f"The identity provider has not verified {email}. Verify the address there and sign in again. If "
+            "the provider never reports verification, the portal operator can set OIDC_TRUST_ADDRESSES."
         )
     user = User.objects.select_for_update().filter(email=email).first()
     if user is None:
         raise SignInRejectedError(
-            f"Nobody here has the address {email}. An administrator of your organisation can let you in."
+            f"No account found for {email}. Ask an administrator of your organisation for an invitation."
         )
     if SocialAccount.objects.filter(user=user, provider=PROVIDER).exists():
-        raise SignInRejectedError(
-            f"The address {email} belongs to another account of the service. Ask an administrator."
-        )
+        raise SignInRejectedError(f"{email} is already linked to a different SSO account. Contact an administrator.")
     return user
 
 
@@ -266,12 +267,14 @@ def _link_account(sociallogin: SocialLogin, user: User, people: list[Person]) ->
 def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, claims: dict[str, Any]) -> None:
     """Accept the reauthentication only if the provider authenticated the same user after our redirect."""
     if not request.user.is_authenticated or sociallogin.user != request.user:
-        raise SignInRejectedError("The service named somebody else than who is signed in here. Nothing was done.")
+        raise SignInRejectedError("The SSO account does not match the signed-in user. Nothing was changed.")
     auth_time, redirected_at = oidc_claims.get_auth_time(claims), float(sociallogin.state.get("begun_at", time.time()))
     if auth_time is None or not get_config().supports_reauthentication:
         reauthentication.store_sso_identification(request)
     if not get_config().supports_reauthentication:
         return
     if auth_time is None or auth_time < redirected_at - MAX_CLOCK_SKEW_SECONDS:
-        raise SignInRejectedError("The service did not ask again who you are, so this is no proof. Nothing was done.")
+        raise SignInRejectedError(
+            "Reauthentication failed because the identity provider did not confirm a new sign-in. Nothing was changed."
+        )
     reauthentication.store_sso_auth_time(request, auth_time)

@@ -68,7 +68,9 @@ def handle_callback(request: HttpRequest) -> HttpResponse:
         raise Http404
     issuer = request.GET.get("iss")
     if issuer is not None and issuer != single_sign_on.get_config().issuer:  # RFC 9207
-        return single_sign_on.render_rejection(request, "The answer comes from another service.")
+        return single_sign_on.render_rejection(
+            request, "The response's issuer does not match the configured identity provider."
+        )
     adapter = single_sign_on.OidcAdapter(request)
     response = CallbackView.adapter_view(adapter)(request)
     if response.status_code != 302 or not adapter.uid:
@@ -133,8 +135,8 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
     if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
         messages.info(
             request,
-            f"{sso_config.name} does not ask again who you are, and approving needs that. Set up a passkey on your "
-            "profile: for 5 minutes after signing in it needs no other proof.",
+            f"{sso_config.name} does not support reauthentication, which approvals require. Add a passkey in "
+            "your profile within 5 minutes of signing in to skip additional verification.",
         )
 
 

@@ -19,17 +19,17 @@ class Debts(rest_api.Listing):
     """Pagination of pending acknowledgements."""
 
 
-@router.get("/debts", response=dict, summary="What was done without asking me, until I have acknowledged it")
+@router.get("/debts", response=dict, summary="List your pending acknowledgements")
 def list_debts(request: HttpRequest, listing: Query[Debts]) -> dict[str, Any]:
-    """Lists the pending acknowledgements of the token's person, most urgent first."""
+    """Lists actions taken without your approval that you have not yet acknowledged, most urgent first."""
     pending_acknowledgements = list(acknowledgements.get_pending_for_person(rest_api.require_person(request)))
     return rest_api.paginate_list(request, pending_acknowledgements, render=as_json)
 
 
-@router.post("/debts/{id}/acknowledgement", response={201: dict}, summary="Say that I have read what was done")
+@router.post("/debts/{id}/acknowledgement", response={201: dict}, summary="Acknowledge an action")
 @rest_api.idempotent
 def create_acknowledgement(request: HttpRequest, id: str) -> Status:
-    """You can acknowledge only for yourself. Repeating it has no effect."""
+    """You can only acknowledge on your own behalf. Repeating the request has no effect."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     acknowledgement = acknowledgements.acknowledge(

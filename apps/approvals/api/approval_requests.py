@@ -1,4 +1,4 @@
-"""REST API for listing and voting on approval requests."""
+"""REST API for listing, approving and rejecting approval requests."""
 
 from __future__ import annotations
 
@@ -20,34 +20,38 @@ router = Router(tags=["approvals"])
 
 
 class NewVote(rest_api.Body):
-    """A vote. `plan_hash` is the hash of the content that the voter reviewed."""
+    """An approval or rejection. `plan_hash` is the hash of the content that the approver reviewed."""
 
     decision: Annotated[str, rest_api.OneOf(DECISIONS)]
-    plan_hash: str | None = Field(None, description="The SHA-256 of what was read; only a plan's must be named.")
+    plan_hash: str | None = Field(
+        None, description="SHA-256 hash of the reviewed content. Required for rollback plans."
+    )
     role: str | None = None
     note: str = Field("", max_length=2000)
-    accepts: list[str] = Field([], description="The losses the plan names, word for word.")
+    accepts: list[str] = Field([], description="The data loss warnings you accept, exactly as the plan lists them.")
     confirm: str = ""
 
 
 class Reminder(rest_api.Body):
     """The approvers to remind."""
 
-    seat: int | None = Field(None, description="The position of one seat; without it everybody whose vote is missing.")
+    seat: int | None = Field(
+        None, description="Position of the required approver to remind. Omit to remind all pending approvers."
+    )
 
 
 class Questions(rest_api.Listing):
     """Pagination of open approval requests."""
 
 
-@router.get("/approvals", response=dict, summary="Approval requests waiting for me, the most urgent first")
+@router.get("/approvals", response=dict, summary="List your pending approval requests")
 def list_approvals(request: HttpRequest, listing: Query[Questions]) -> dict[str, Any]:
-    """Only requests on which the token's person can vote now."""
+    """Lists the requests that you can currently approve or reject, most urgent first."""
     pending_requests = approval_requests.list_awaiting_vote(rest_api.require_person(request))
     return rest_api.paginate_list(request, pending_requests, render=as_json)
 
 
-@router.post("/approvals/{id}/votes", response={201: dict}, summary="Vote on an approval request")
+@router.post("/approvals/{id}/votes", response={201: dict}, summary="Approve or reject a request")
 @rest_api.idempotent
 def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
     """The last required approval triggers the requested action."""
@@ -55,7 +59,7 @@ def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(Question, request, pk=id)
     if body.plan_hash is None and approval_request.kind == "rollback.start":
-        raise InvalidInputError("plan_hash: name the hash of the plan that was read.", field="plan_hash")
+        raise InvalidInputError("plan_hash: required. Provide the hash of the plan you reviewed.", field="plan_hash")
     approval_requests.vote(
         approval_request,
         by=person,
@@ -69,9 +73,9 @@ def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
     return Status(201, as_json(Question.objects.get(pk=approval_request.pk)))
 
 
-@router.delete("/approvals/{id}/votes/mine", response=dict, summary="Withdraw my vote")
+@router.delete("/approvals/{id}/votes/mine", response=dict, summary="Withdraw your decision")
 def delete_vote(request: HttpRequest, id: str) -> dict[str, Any]:
-    """Possible until the vote has been used; you can then vote again. Repeating it has no effect."""
+    """You can withdraw a decision until it takes effect, then submit a new one. Repeating the request has no effect."""
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(Question, request, pk=id)
@@ -79,7 +83,7 @@ def delete_vote(request: HttpRequest, id: str) -> dict[str, Any]:
     return as_json(Question.objects.get(pk=approval_request.pk))
 
 
-@router.post("/approvals/{id}/reminders", response={201: dict}, summary="Ask again those whose vote is missing")
+@router.post("/approvals/{id}/reminders", response={201: dict}, summary="Remind pending approvers")
 @rest_api.idempotent
 def create_reminder(request: HttpRequest, id: str, body: Reminder) -> Status:
     """Limited to once a minute and recorded in the audit log.

@@ -18,8 +18,8 @@ from apps.timeline.exceptions import ForbiddenError
 router = Router(tags=["approvals"])
 
 BROWSER_ONLY_MESSAGE = (
-    "Nobody acts alone by a token: break-glass is opened in the browser, where you prove again who you are. "
-    "Nothing was started."
+    "Break-glass cannot be used with an API token. Open the request in a browser and reauthenticate. Nothing "
+    "was started."
 )
 
 
@@ -39,18 +39,18 @@ class Permission(rest_api.Body):
     allowed: bool
 
 
-@router.get("/break-glass", response=dict, summary="Break-glass use, the newest first")
+@router.get("/break-glass", response=dict, summary="List break-glass sessions")
 def list_uses(request: HttpRequest, listing: Query[Uses]) -> dict[str, Any]:
-    """Lists all break-glass sessions with their reasons and reviews."""
+    """Newest first. Includes the reason for each session and its review."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     sessions = break_glass.get_sessions(rest_api.get_actor(request).organisation_id)
     return rest_api.paginate(request, sessions, order="-opened_at", render=as_json)
 
 
-@router.post("/break-glass/permission", response={201: dict}, summary="Allow break-glass, or switch it off")
+@router.post("/break-glass/permission", response={201: dict}, summary="Enable or disable break-glass")
 @rest_api.idempotent
 def create_permission(request: HttpRequest, body: Permission) -> Status:
-    """Administrators only. Enabling needs a second person's approval. Disabling ends any open session."""
+    """Administrators only. Enabling requires another user's approval. Disabling ends any open session."""
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.require_person(request)
     organisation = break_glass.set_enabled(person.organisation, by=person, allowed=body.allowed)
@@ -59,7 +59,7 @@ def create_permission(request: HttpRequest, body: Permission) -> Status:
     )
 
 
-@router.post("/break-glass/{id}/review", response={201: dict}, summary="Review what somebody else did alone")
+@router.post("/break-glass/{id}/review", response={201: dict}, summary="Review another user's break-glass session")
 @rest_api.idempotent
 def create_review(request: HttpRequest, id: str, body: Review) -> Status:
     """Ends the session immediately and makes break-glass available again."""
@@ -69,10 +69,10 @@ def create_review(request: HttpRequest, id: str, body: Review) -> Status:
     return Status(201, as_json(session))
 
 
-@router.post("/approvals/{id}/break-glass", response={201: dict}, summary="Refused: act alone only in the browser")
+@router.post("/approvals/{id}/break-glass", response={201: dict}, summary="Use break-glass (browser only)")
 @rest_api.idempotent
 def create_start(request: HttpRequest, id: str) -> Status:
-    """Always returns 403 `forbidden`, with a pointer to the browser."""
+    """Always returns 403 `forbidden`, because break-glass requires a browser session."""
     approval_request = rest_api.get_or_404(Question, request, pk=id)
     raise ForbiddenError(BROWSER_ONLY_MESSAGE, approval=str(approval_request.pk))
 

@@ -43,16 +43,20 @@ class NewRule(rest_api.Body):
 
     name: str = Field(min_length=1, max_length=200)
     because: str = Field("", max_length=300)
-    kinds: list[RequestKind] = Field(default=[], max_length=50, description="What is asked.")
+    kinds: list[RequestKind] = Field(
+        default=[], max_length=50, description="The request types that the rule applies to."
+    )
     severities: list[Severity] = Field(default=[], max_length=4)
     procedures: StringList = Field(default=[], max_length=50, description="Slugs of published playbooks.")
     environment_kinds: list[EnvironmentKind] = Field(default=[], max_length=50)
     service: str | None = None
     environment: str | None = Field(None, description="The name of an environment of `service`.")
     impacts: list[Impact] = Field(default=[], max_length=6)
-    all_of: StringList = Field(default=[], max_length=50, description="Slugs of roles, one vote each.")
+    all_of: StringList = Field(
+        default=[], max_length=50, description="Role slugs. One approval is required from each role."
+    )
     any_of: StringList = Field(default=[], max_length=50)
-    needed: int = Field(1, description="How many of `any_of`.")
+    needed: int = Field(1, description="Number of approvals required from the `any_of` roles.")
     due_minutes: rest_api.Minutes | None = None
     expires_minutes: rest_api.Minutes | None = None
     ladder: list[Rung] = Field(default=[], max_length=20)
@@ -111,7 +115,7 @@ class ChangedRule(RuleAnswer):
 
 
 class Waits(Schema):
-    """Changes that are waiting for a second person's approval."""
+    """Changes that are waiting for another user's approval."""
 
     waits_for: list[dict[str, str]]
 
@@ -130,12 +134,12 @@ def list_rules(request: Request, listing: Query[Rules]) -> dict[str, Any]:
     return rest_api.paginate(request, rules, render=serializer.as_json)
 
 
-@router.post("/rules", response={201: RuleAnswer, 202: Waits}, summary="Make a rule")
+@router.post("/rules", response={201: RuleAnswer, 202: Waits}, summary="Create an approval rule")
 @rest_api.idempotent
 def create_rule(request: Request, body: NewRule) -> Status:
     """Open approval requests whose required approvers change as a result are withdrawn.
 
-    Returns 202 if the rule leads to fewer or different approvers, which a second person must approve first.
+    Returns 202 if the rule leads to fewer or different approvers, which another user must approve first.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rule_lifecycle.create_rule(
@@ -146,27 +150,27 @@ def create_rule(request: Request, body: NewRule) -> Status:
     return Status(201, _RuleSerializer(request).as_json(rule))
 
 
-@router.get("/rules/{id}", response=RuleAnswer, summary="One rule")
+@router.get("/rules/{id}", response=RuleAnswer, summary="Get an approval rule")
 def get_rule(request: Request, id: str) -> dict[str, Any]:
     """Also returns retired rules."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     return _RuleSerializer(request).as_json(rest_api.get_or_404(RULE_QUERYSET, request, pk=id))
 
 
-@router.post("/rules/{id}/changes", response={201: ChangedRule}, summary="Change a rule")
+@router.post("/rules/{id}/changes", response={201: ChangedRule}, summary="Update an approval rule")
 @rest_api.idempotent
 def create_rule_change(request: Request, id: str, body: NewRule) -> Status:
-    """The body replaces the whole rule. A change to fewer or different approvers needs a second person's approval."""
+    """The body replaces the whole rule. A change to fewer or different approvers requires another user's approval."""
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
     rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.model_dump())
     return Status(201, {**_RuleSerializer(request).as_json(rule), "waits_for": pending_changes_as_json(rule)})
 
 
-@router.post("/rules/{id}/retirement", response={201: ChangedRule}, summary="Retire a rule")
+@router.post("/rules/{id}/retirement", response={201: ChangedRule}, summary="Retire an approval rule")
 @rest_api.idempotent
 def create_rule_retirement(request: Request, id: str) -> Status:
-    """The rule no longer applies. If that leads to fewer or different approvers, a second person must approve first."""
+    """The rule no longer applies. If that leads to fewer or different approvers, another user must approve first."""
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rule_lifecycle.retire_rule(
         rest_api.get_or_404(RULE_QUERYSET, request, pk=id), by=rest_api.require_person(request)
@@ -174,9 +178,7 @@ def create_rule_retirement(request: Request, id: str) -> Status:
     return Status(201, {**_RuleSerializer(request).as_json(rule), "waits_for": pending_changes_as_json(rule)})
 
 
-@router.get(
-    "/authority", response=dict, summary="Check approvers: who could approve something, and can they be reached"
-)
+@router.get("/authority", response=dict, summary="Preview eligible approvers and their contact details")
 def get_authority(request: Request, query: Query[Asked]) -> dict[str, Any]:
     """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()

@@ -30,11 +30,11 @@ def may_bypass_approval(person: Person, approval_request: Question, *, now: Any)
     """Check whether `person` could start the request at `now`, under an open or a new break-glass session."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers is None or not handlers.allows_break_glass or approval_request.environment_id is None:
-        return deny("Only a rollback can be started without approval, never this.")
+        return deny("Break-glass can only be used to start a rollback.")
     if person.pk != approval_request.requester_id:
-        return deny("Only the person who asked can start it alone.")
+        return deny("Only the requester can start this rollback with break-glass.")
     if approval_request.state != "open" or now >= approval_request.expires_at:
-        return deny("This request is closed. Submit it again.")
+        return deny("This request is closed. Submit a new request.")
     if not person.organisation.break_glass_allowed:
         return deny(break_glass.DISABLED_MESSAGE)
     if break_glass.get_active_session(person, approval_request.environment_id):
@@ -52,16 +52,16 @@ def start_without_approval(
     accepts: Sequence[str] = (),
     confirm: str = "",
 ) -> BreakGlass:
-    """Grant the request without the missing votes. The bypassed approvers must acknowledge it afterwards.
+    """Grant the request without the missing approvals. The bypassed approvers must acknowledge it afterwards.
 
-    Opens a session with `reason` if none is open. The content hash and accepted losses are checked as for a vote. The
+    Opens a session with `reason` if none is open. The content hash and accepted data loss are checked as usual. The
     caller must have reauthenticated the person in a browser.
     """
     approval_request = Question.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     if by.organisation_id != approval_request.organisation_id or by.pk != approval_request.requester_id:
-        raise ForbiddenError("Only the person who asked can start it alone.")
+        raise ForbiddenError("Only the requester can start this rollback with break-glass.")
     require_current_content(approval_request, content_hash)
     now = database_now()
     permission = may_bypass_approval(by, approval_request, now=now)
@@ -88,7 +88,7 @@ def start_without_approval(
 def _record_bypass(approval_request: Question, session: BreakGlass, by: Person) -> None:
     """Record who was bypassed, and create a pending acknowledgement for each of them."""
     bypassed_holders = _list_bypassed_holders(approval_request)
-    names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "Nobody"
+    names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "none"
     record_event(
         events.BREAK_GLASS_USED,
         approval_request,
@@ -101,7 +101,7 @@ def _record_bypass(approval_request: Question, session: BreakGlass, by: Person) 
         url=approval_request.url,
         content_hash=approval_request.content_hash,
     )
-    reason = f"{by.name} acted alone: {session.reason}"
+    reason = f"{by.name} used break-glass: {session.reason}"
     acknowledgements.require_from_holders(
         approval_request, bypassed_holders, within_minutes=ACKNOWLEDGE_WITHIN_MINUTES, reason=reason
     )

@@ -33,8 +33,8 @@ from apps.timeline.exceptions import (
 DURATION_MINUTES = 30
 MAX_TEXT_LENGTH = 2000
 ENABLE_ACTION = "break_glass.allow"  # also referenced in SQL
-ENABLE_TITLE = "Allow break-glass: one person may act alone for 30 minutes"
-DISABLED_MESSAGE = "Break-glass is switched off here. An administrator can allow it."
+ENABLE_TITLE = "Enable break-glass: one user can act without approval for 30 minutes"
+DISABLED_MESSAGE = "Break-glass is disabled for this organisation. An administrator can enable it."
 
 
 @transaction.atomic
@@ -48,7 +48,13 @@ def set_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Org
     organisation = _lock_organisation(organisation.pk)
     if organisation.break_glass_allowed == allowed:
         return organisation
-    change = SensitiveChange(ENABLE_ACTION, organisation, ENABLE_TITLE, {}, frozenset({APPROVE, APPROVE_RESTORES}))
+    change = SensitiveChange(
+        action=ENABLE_ACTION,
+        subject=organisation,
+        title=ENABLE_TITLE,
+        arguments={},
+        affected_permissions=frozenset({APPROVE, APPROVE_RESTORES}),
+    )
     if allowed and request_second_approval(change, by=by):
         return organisation
     return _save_enabled(organisation, by=by, allowed=allowed)
@@ -75,16 +81,15 @@ def may_open(person: Person, environment: Any, *, allowed: bool | None = None) -
     if not (person.organisation.break_glass_allowed if allowed is None else allowed):
         return deny(DISABLED_MESSAGE)
     if person.pk == _get_enabler_id(person.organisation_id):
-        return deny("You allowed break-glass here, so somebody else has to use it.")
+        return deny("You cannot use break-glass because you are the user who enabled it.")
     permission = may(person, PROPOSE, environment)
     if not permission:
         return permission
     unreviewed_session = get_unreviewed(person.organisation_id).first()
     if unreviewed_session:
         return deny(
-            f"{unreviewed_session.person.name} used it in {unreviewed_session.environment} and nobody has "
-            "reviewed that yet. "
-            "It cannot be used again before somebody else has."
+            "Break-glass is unavailable until another user reviews the session that "
+            f"{unreviewed_session.person.name} opened in {unreviewed_session.environment}."
         )
     return ALLOWED
 
@@ -96,7 +101,9 @@ def open_session(environment: Any, *, by: Person, reason: str, incident: Any = N
     The caller must have reauthenticated the person in a browser. Raises ForbiddenError (no permission, disabled, or
     review outstanding) or InvalidInputError (no reason).
     """
-    reason = _clean_text(reason, "reason", "Say why nobody can be waited for: everybody will read it.")
+    reason = _clean_text(
+        reason, "reason", "Enter the reason you cannot wait for approval. The reason will be visible to everyone."
+    )
     organisation = _lock_organisation(by.organisation_id)
     may(by, PROPOSE, environment).raise_if_denied()
     permission = may_open(by, environment, allowed=organisation.break_glass_allowed)
@@ -142,8 +149,8 @@ def review(session: BreakGlass, *, by: Person, text: str) -> BreakGlass:
     session = _lock_session(session)
     may_review(by, session).raise_if_denied()
     if session.reviewed_at:
-        raise ApplicationError("This has been reviewed already. Nothing was changed.", code="already_reviewed")
-    session.review = _clean_text(text, "review", "Say what was done and whether it was right.")
+        raise ApplicationError("This session has already been reviewed. Nothing was changed.", code="already_reviewed")
+    session.review = _clean_text(text, "review", "Describe what was done and whether it was justified.")
     now = database_now()
     session.reviewed_at, session.reviewed_by, session.ends_at = now, by, min(session.ends_at, now)
     session.save(update_fields=["reviewed_at", "reviewed_by", "ends_at", "review"])
@@ -162,11 +169,11 @@ def review(session: BreakGlass, *, by: Person, text: str) -> BreakGlass:
 def may_review(person: Person, session: BreakGlass) -> PermissionResult:
     """Check that the reviewer is a different person who is an administrator or can approve in the environment."""
     if person.pk == session.person_id:
-        return deny("You used it, so someone else must review it.")
+        return deny("You cannot review your own break-glass session.")
     if match_label := get_cached_duplicates(person).get((person.pk, session.person_id)):
         return deny(
-            f"{session.person.name} ({session.person.email}) used it and may be you: {match_label}. "
-            "Someone else must review it."
+            f"Your account may be a duplicate of {session.person.name} ({session.person.email}), who opened "
+            f"this session: both have {match_label}. Another user must review it."
         )
     return ALLOWED if may(person, ADMINISTER, session) else may(person, APPROVE, session.environment)
 
@@ -196,6 +203,7 @@ def _lock_organisation(organisation_id: Any) -> Organisation:
 
 
 def _lock_session(session: BreakGlass) -> BreakGlass:
+    """Lock the session's row, then reload it with its relations."""
     locking_query: Iterable[BreakGlass] = BreakGlass.objects.select_for_update().filter(pk=session.pk)
     list(locking_query)
     return get_sessions(session.organisation_id).get(pk=session.pk)
@@ -205,5 +213,5 @@ def _clean_text(text: str, field: str, missing_message: str) -> str:
     if not text.strip():
         raise InvalidInputError(missing_message, field=field)
     if len(text.strip()) > MAX_TEXT_LENGTH:
-        raise InvalidInputError(f"At most {MAX_TEXT_LENGTH} characters.", field=field)
+        raise InvalidInputError(f"Enter at most {MAX_TEXT_LENGTH} characters.", field=field)
     return text.strip()

@@ -83,7 +83,7 @@ def acknowledge(acknowledgement: Debt, *, by: Person) -> Debt:
         .get(pk=acknowledgement.pk, organisation_id=acknowledgement.organisation_id)
     )
     if acknowledgement.person_id != by.pk:
-        raise ForbiddenError("Only the person who had to be told can say that they were.")
+        raise ForbiddenError("You cannot acknowledge on behalf of another user.")
     if acknowledgement.acknowledged_at:
         return acknowledgement
     acknowledgement.acknowledged_at = database_now()

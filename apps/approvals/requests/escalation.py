@@ -62,11 +62,9 @@ def _record_escalation(approval_request: Question, level: Rung) -> None:
 
     For a role with an on-call rotation, only the person on call is notified.
     """
-    names_by_role, contacts_by_role = (
-        get_role_names(approval_request.organisation_id),
-        get_role_contacts(
-            approval_request.organisation_id, level.roles, excluded_person_id=approval_request.requester_id
-        ),
+    names_by_role = get_role_names(approval_request.organisation_id)
+    contacts_by_role = get_role_contacts(
+        approval_request.organisation_id, level.roles, excluded_person_id=approval_request.requester_id
     )
     role_labels = [
         f"{names_by_role.get(role, role)} ({join_names([person.name for person in contacts.people], 'and')})"

@@ -21,9 +21,8 @@ def process_deadlines() -> int:
     expired_ids = list(open_requests.filter(expires_at__lte=now).values_list("pk", flat=True)[:100])
     overdue = open_requests.filter(due_at__lte=now, overdue_recorded_at=None, expires_at__gt=now)
     overdue_ids = list(overdue.values_list("pk", flat=True)[:100])
-    changed_count = sum(_expire_request(request_id) for request_id in expired_ids) + sum(
-        _mark_overdue(request_id) for request_id in overdue_ids
-    )
+    changed_count = sum(_expire_request(request_id) for request_id in expired_ids)
+    changed_count += sum(_mark_overdue(request_id) for request_id in overdue_ids)
     return changed_count + lapsed_votes.withdraw_all() + escalation.escalate_due() + acknowledgements.record_overdue()
 
 
@@ -44,6 +43,7 @@ def _expire_request(request_id: Any) -> int:
 
 @transaction.atomic
 def _mark_overdue(request_id: Any) -> int:
+    """Record once that an open request is overdue. Return 1 if recorded, or 0 if it is locked or already handled."""
     unreported = Question.objects.select_for_update(skip_locked=True).filter(
         pk=request_id, state="open", overdue_recorded_at=None
     )
