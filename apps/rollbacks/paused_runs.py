@@ -25,7 +25,7 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.step_requests import RESUME_KIND
 from apps.timeline.exceptions import ApplicationError
 
-RESUME_RULE_NAME = "What was paused for long needs one more person"
+RESUME_RULE_NAME = "Resume after a long pause"
 
 
 def get_pause_start(rollback: Rollback, now: datetime) -> datetime:

@@ -82,15 +82,18 @@ def prepare(
         )
     if not can_run_in(definition, environment.kind):
         raise ApplicationError(
-            f"“{definition.name}” is only for practice, and {environment} is in production. Nothing was done."
+            f"“{definition.name}” is for drills only and cannot run in {environment}, a production "
+            "environment. Nothing was changed."
         )
     if target.environment_id != environment.pk:
-        raise InvalidInputError("The target belongs to another environment.", field="target", code="unknown_reference")
+        raise InvalidInputError(
+            "The target release belongs to a different environment.", field="target", code="unknown_reference"
+        )
     previous = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     if definition.keeps_release and environment.live:
         target = previous = environment.live
     elif previous == target:
-        raise InvalidInputError(f"{target.version} is live already. Choose another target.", field="target")
+        raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
     if not definition.keeps_release:
         require_reason_if_rolled_back(target, reason)
@@ -121,12 +124,13 @@ def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> Plan
     break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
     if reason := step_blocker or ("" if break_glass_allowed else start_blocker):
         raise ApplicationError(
-            f"Nothing was proposed, because nobody could approve it. {reason}", code="nobody_can_approve"
+            f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
         )
     if not start_blocker:
         return draft
     return replace(
-        draft, findings=[*draft.findings, {"level": "warning", "text": f"Nobody could approve it. {start_blocker}"}]
+        draft,
+        findings=[*draft.findings, {"level": "warning", "text": f"No one can approve this plan. {start_blocker}"}],
     )
 
 
@@ -226,7 +230,7 @@ def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) 
     require_current_decision(draft.policy_decision, requester.organisation)
     _require_can_replan(rollback, requester)
     title = _build_title(proposal_input, draft)
-    lifecycle.void(rollback.question, by=requester, reason="planned again")
+    lifecycle.void(rollback.question, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
     rollback.question = _request_approval(proposal_input, draft, stored_plan, title, wait_for_start=True)
     rollback.plan, rollback.plan_hash = stored_plan, stored_plan.hash
@@ -248,10 +252,10 @@ def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) 
 def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
     """Cancel a run that has sent nothing and propose it again. Propagates errors from `cancel`."""
     if not paused_runs.is_approval_expired(lock_with_approval_request(rollback), database_now()):
-        raise ApplicationError(f"{rollback.reference} has moved on meanwhile. Nothing was done; read it again.")
-    cancel(
-        rollback, by=proposal_input.requester, reason="What was approved has run out; it is planned and asked again."
-    )
+        raise ApplicationError(
+            f"The state of {rollback.reference} has changed, so the plan was not updated. Reload the page."
+        )
+    cancel(rollback, by=proposal_input.requester, reason="The approval expired. Replaced by a new proposal.")
     return propose(proposal_input, draft, review_first=True)
 
 
@@ -283,12 +287,12 @@ def _require_can_replan(rollback: Rollback, by: Person) -> None:
     permissions.may_propose(by, rollback).raise_if_denied()
     if rollback.state != RollbackState.AWAITING_APPROVAL:
         raise ApplicationError(
-            f"The plan cannot change now. {rollback.reference} has the state “{rollback.get_state_display()}”.",
+            f"The plan for {rollback.reference} cannot be updated in state “{rollback.get_state_display()}”.",
             state=rollback.state,
         )
     if by.pk != rollback.requester_id:
         raise ApplicationError(
-            "Only the person who asked can update the plan. Propose your own rollback instead.",
+            "Only the requester can update this plan. Propose a new rollback instead.",
             code="not_requester",
             state=rollback.state,
         )

@@ -37,22 +37,22 @@ class StepState(TextChoices):
 class StepApprovalState(TextChoices):
     """The state of the approval that a step needs before it starts. Empty if the plan requires none."""
 
-    NONE = "", "Nobody is asked"
-    NEEDED = "needed", "To be asked"
-    ASKED = "asked", "Asked"
+    NONE = "", "Not required"
+    NEEDED = "needed", "Required"
+    ASKED = "asked", "Requested"
     GRANTED = "granted", "Approved"
-    REFUSED = "refused", "Refused"
+    REFUSED = "refused", "Rejected"
 
 
 class StageState(TextChoices):
     """The state of a stage of follow-up checks after a run."""
 
-    WAITING = "waiting", "Later"
-    ASKING = "asking", "Asking"
+    WAITING = "waiting", "Scheduled"
+    ASKING = "asking", "Checking"
     PASSED = "passed", "Passed"
     FAILED = "failed", "Failed"
-    UNKNOWN = "unknown", "Not known"
-    SUPERSEDED = "superseded", "Another run followed"
+    UNKNOWN = "unknown", "Unknown"
+    SUPERSEDED = "superseded", "Superseded"
 
 
 class AttemptState(TextChoices):
@@ -60,12 +60,12 @@ class AttemptState(TextChoices):
 
     IN_FLIGHT = "in_flight", "In flight"
     SUCCEEDED = "succeeded", "Accepted"
-    REJECTED = "rejected", "Refused"
+    REJECTED = "rejected", "Rejected"
     NOT_SENT = "not_sent", "Not sent"
-    AMBIGUOUS = "ambiguous", "No clear answer"
-    RECONCILED_APPLIED = "reconciled_applied", "Seen to have worked"
-    RECONCILED_NOT_APPLIED = "reconciled_not_applied", "Seen not to have worked"
-    CONFLICT = "conflict", "Cannot tell"
+    AMBIGUOUS = "ambiguous", "No conclusive response"
+    RECONCILED_APPLIED = "reconciled_applied", "Confirmed applied"
+    RECONCILED_NOT_APPLIED = "reconciled_not_applied", "Confirmed not applied"
+    CONFLICT = "conflict", "Outcome unknown"
 
 
 S = RollbackState

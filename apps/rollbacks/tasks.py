@@ -23,7 +23,7 @@ def advance_rollback(rollback_id: str) -> None:
     try:
         run_id = UUID(rollback_id)
     except (ValueError, AttributeError, TypeError):
-        logger.warning("A hint names no rollback; it is left alone.")
+        logger.warning("Ignoring advance_rollback task with an invalid rollback ID.")
         return
     if worker.is_database_verified():
         loop.advance(run_id)

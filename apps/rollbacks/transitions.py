@@ -26,7 +26,7 @@ def transition_run(rollback: Rollback, state: str, *, reason: str = "") -> None:
     """Move the rollback to `state`. Raises `ApplicationError` if the transition is not allowed."""
     if state not in ROLLBACK_TRANSITIONS[rollback.state]:
         raise ApplicationError(
-            f"This cannot be done now. {rollback.reference} has the state “{rollback.get_state_display()}”.",
+            f"This action is not allowed while {rollback.reference} is in state “{rollback.get_state_display()}”.",
             state=rollback.state,
         )
     rollback.state = state
@@ -40,7 +40,7 @@ def transition_step(step: Step, state: str, *, message: str = "") -> None:
     """Move the step to `state`. Raises `ApplicationError` if the transition is not allowed."""
     if state not in STEP_TRANSITIONS[step.state]:
         raise ApplicationError(
-            f"This cannot be done now. Step {step.position} has the state “{step.get_state_display()}”."
+            f"This action is not allowed while step {step.position} is in state “{step.get_state_display()}”."
         )
     now = database_now()
     step.state = state

@@ -62,7 +62,7 @@ class HintSender:
 
 
 hint_sender = HintSender()
-_priority_hints: ContextVar[list[UUID] | None] = ContextVar("first", default=None)
+_priority_hints: ContextVar[list[UUID] | None] = ContextVar("priority_hints", default=None)
 
 
 def wake_on_commit(rollback: Rollback) -> None:
@@ -95,7 +95,7 @@ def send_hint(rollback_id: UUID) -> bool:
     try:
         current_app.send_task("apps.rollbacks.tasks.advance_rollback", args=[str(rollback_id)], retry=False)
     except (OperationalError, OSError) as error:
-        logger.info("The broker is away (%s); the workers' poll finds the rollback.", type(error).__name__)
+        logger.info("Broker unavailable (%s); workers will pick up the rollback by polling.", type(error).__name__)
         return False
     return True
 

@@ -92,7 +92,7 @@ def _build_credentials_option(
     return StepOption(
         name="retry",
         title="Continue with new credentials",
-        text=f"The run resumes at step {step.position} using the current credentials for “{replacement.connection.name}”.",
+        text=f"The run resumes at step {step.position} with the new credentials for “{replacement.connection.name}”.",
         who="An approver who did not replace the credentials",
         why_not="" if permission else permission.reason,
         icon="play",

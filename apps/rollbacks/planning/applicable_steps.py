@@ -62,7 +62,7 @@ def build_condition_facts(
 def select_steps(definition: Definition, facts: Mapping[str, Any]) -> tuple[Definition, list[OmittedStep]]:
     """Return the playbook with only its applicable steps, and the omitted steps."""
     omitted = [
-        OmittedStep(step.name, _get_omission_reason(step, facts) or f"“{step.turns_off}” is not turned on")
+        OmittedStep(step.name, _get_omission_reason(step, facts) or f"“{step.turns_off}” is not enabled")
         for step in (definition.steps[index] for index in sorted(_find_omitted_indexes(definition.steps, facts)))
     ]
     return filter_steps(definition, facts), omitted
@@ -87,9 +87,10 @@ def require_effective_plan(full_definition: Definition, steps: Iterable[Step], o
     """Raise `InvalidInputError` if the conditions leave only checks and notifications."""
     if any(_makes_changes(step) for step in steps) or not any(_makes_changes(step) for step in full_definition.steps):
         return
-    reasons = "; ".join(f"“{omitted_step.name}”, because {omitted_step.because}" for omitted_step in omitted)
+    reasons = "; ".join(f"“{omitted_step.name}” because {omitted_step.because}" for omitted_step in omitted)
     raise InvalidInputError(
-        f"{full_definition.name} would change nothing here. Skipped: {reasons}. Choose another playbook.",
+        f"{full_definition.name} would make no changes in this environment. Skipped steps: {reasons}. Select "
+        "another playbook.",
         field="playbook",
     )
 
@@ -102,14 +103,13 @@ def validate_toggles(steps: Sequence[StepSpec]) -> None:
             later_step.get("turns_off") == turns_on for later_step in steps if later_step["position"] > step["position"]
         ):
             raise InvalidInputError(
-                f"{label} turns “{turns_on}” on, and no later step turns it off. Add one to the playbook.",
+                f"{label} enables “{turns_on}”, but no later step disables it. Add a cleanup step to the playbook.",
                 field="playbook",
             )
         if turns_off and (is_irreversible(step) or "approvals" in step):
             raise InvalidInputError(
-                f"{label} turns “{turns_off}” off whatever becomes of the run, "
-                "so it can neither destroy anything nor wait "
-                "for people. Change it in the playbook.",
+                f"{label} disables “{turns_off}” and must always run, so it cannot be destructive or require "
+                "approval. Edit the step in the playbook.",
                 field="playbook",
             )
 

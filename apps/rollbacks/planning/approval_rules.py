@@ -43,7 +43,7 @@ from apps.timeline.audit_log import SYSTEM
 DUE_MINUTES = 5
 
 
-TWO_OPERATORS_RULE_NAME = "Two of those who decide about steps"
+TWO_OPERATORS_RULE_NAME = "Two-operator approval"
 
 
 def lock_and_evaluate(
@@ -123,6 +123,7 @@ def _build_start_situation(
     revision: int,
     inputs: Mapping[str, Any],
 ) -> tuple[Situation, SubjectPolicy]:
+    """Return the policy inputs and the playbook's default rule for starting this playbook."""
     definition = filter_steps(
         definition, build_condition_facts(incident, incident.environment.rollback_source(), inputs, reverted=reverted)
     )
@@ -158,9 +159,8 @@ def get_start_rule(rollback: Rollback) -> tuple[SubjectPolicy, str]:
     }
     if not (requirement.get("all_of") or requirement.get("any_of")):
         return get_second_operator_rule(rollback), OPERATE
-    return SubjectPolicy(
-        approval_request.rule.get("name", "The rule of the start"), requirement, DUE_MINUTES
-    ), approval_request.right
+    rule_name = approval_request.rule.get("name", "Start approval rule")
+    return SubjectPolicy(rule_name, requirement, DUE_MINUTES), approval_request.right
 
 
 def list_operator_roles(rollback: Rollback) -> list[str]:
@@ -169,6 +169,7 @@ def list_operator_roles(rollback: Rollback) -> list[str]:
 
 
 def _get_plan_impacts(plan: PlanDocument, position: int | None) -> frozenset[str]:
+    """Return the impacts of the step at `position`, or of the whole plan if it is None."""
     if position is None:
         return get_step_impacts(plan["steps"], plan["losses"])
     steps = [step for step in plan["steps"] if step["position"] == position]
@@ -235,7 +236,7 @@ def get_approval_blockers(
         return satisfiability.get_unsatisfiable_reason(approval_request, approver_slots) if approver_slots else ""
 
     step_blockers = (
-        f"Step {spec['position']}, {spec['name']}: {reason}"
+        f"Step {spec['position']} ({spec['name']}): {reason}"
         for spec in steps
         if (requirement := spec.get("approvals")) and (reason := get_blocker(requirement, requirement["right"]))
     )
@@ -263,12 +264,12 @@ def get_outdated_reason(rollback: Rollback) -> str:
     plan_impacts = _get_plan_impacts(load_plan(rollback), None)
     old_situation = Situation.from_json(decided_by["situation"])
     new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
-    if get_effective_terms(
-        evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
-    ) == get_effective_terms(stored_rule):
+    current_rule = evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
+    if get_effective_terms(current_rule) == get_effective_terms(stored_rule):
         return ""
-    change_text = incident.severity if decided_by["situation"]["severity"] != incident.severity else "judged otherwise"
-    return f"{incident.reference} is {change_text} now, so who must approve has changed"
+    severity_changed = decided_by["situation"]["severity"] != incident.severity
+    change_text = f"is now {incident.severity}" if severity_changed else "was reassessed"
+    return f"{incident.reference} {change_text}, so the required approvers have changed"
 
 
 def _was_reassessed(old_situation: Mapping[str, Any], incident: Incident) -> bool:
@@ -283,7 +284,8 @@ def require_current_policy(rollback: Rollback) -> None:
     """Reject the vote as stale if the incident's reassessment has changed the required approvers."""
     if reason := get_outdated_reason(rollback):
         raise lifecycle.StaleRequestError(
-            f"{reason}. Your vote was not counted. Update the plan; then vote again.", plan_hash=rollback.plan_hash
+            f"{reason}. Your approval was not recorded. Update the plan and approve again.",
+            plan_hash=rollback.plan_hash,
         )
 
 

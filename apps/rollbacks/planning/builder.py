@@ -211,11 +211,7 @@ def _evaluate_start_policy(
     proposal_input: ProposalInput, steps: Sequence[StepSpec], losses: Sequence[str], in_production: bool
 ) -> PolicyDecision:
     """Determine who must approve the start, by severity, playbook, scope and the plan's and incident's impacts."""
-    incident, definition, organisation = (
-        proposal_input.incident,
-        proposal_input.definition,
-        proposal_input.requester.organisation_id,
-    )
+    incident, definition = proposal_input.incident, proposal_input.definition
     situation = Situation(
         kind="rollback.start",
         severity=incident.severity,
@@ -228,7 +224,7 @@ def _evaluate_start_policy(
     return (
         evaluate_automatic_action(proposal_input.environment, situation, default_rule)
         if proposal_input.automatic
-        else evaluate_situation(organisation, situation, default_rule)
+        else evaluate_situation(proposal_input.requester.organisation_id, situation, default_rule)
     )
 
 
@@ -306,6 +302,7 @@ def _collect_losses(
     steps: Sequence[StepSpec],
     values: Mapping[str, Any],
 ) -> list[str]:
+    """Return the data loss declared by the playbook, its steps and the reverted releases, without duplicates."""
     losses = [render_placeholders(loss.text, values, 0) for loss in proposal_input.definition.all_losses]
     losses += [loss for step in steps for loss in list_step_losses(step)]
     if proposal_input.definition.kind == "rollback":
@@ -328,7 +325,7 @@ def _list_unreverted(
             if migration.fit == Compatibility.SAFE or not schema_verdict.is_satisfied
         ]
         notes += [
-            f"The setting {_get_setting_name(change)} stays as it is now; its old value is not restored"
+            f"The setting {_get_setting_name(change)} keeps its current value and is not reverted"
             for change in reverted.env_changes
         ]
     for reading in readings:
@@ -338,8 +335,8 @@ def _list_unreverted(
 
 def _describe_kept_migration(migration: AppliedMigration) -> str:
     if migration.fit == Compatibility.SAFE:
-        return f"The database stays on migration {migration.id}, which only adds"
-    return f"The database stays on migration {migration.id}, which older code may not fit"
+        return f"The database stays on migration {migration.id}, which is additive"
+    return f"The database stays on migration {migration.id}, which may be incompatible with older code"
 
 
 def _get_setting_name(change: Any) -> str:

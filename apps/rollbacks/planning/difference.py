@@ -15,14 +15,16 @@ def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
     """Return {sentences, lines} for `parts/_difference.html`. Without `before`, only a notice is returned."""
     if before is None:
         return {
-            "sentences": [{"fact": "The plan that you read is not kept here.", "text": "Read the new one."}],
+            "sentences": [
+                {"fact": "The plan you reviewed is no longer available.", "text": "Review the current plan."}
+            ],
             "lines": [],
         }
     old_plan, new_plan = parse_plan(before.canonical), parse_plan(after.canonical)
     sentences = list(_summarise_changes(old_plan, new_plan)) or [
         {
-            "fact": "The steps are the same.",
-            "text": "What was seen at the providers, or production itself, has changed.",
+            "fact": "The steps are unchanged.",
+            "text": "The provider state or production has changed.",
         }
     ]
     return {"sentences": sentences, "lines": list(_iter_diff_lines(old_plan, new_plan))}
@@ -30,41 +32,42 @@ def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
 
 def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, str]]:
     releases: list[tuple[str, Mapping[str, object], Mapping[str, object]]] = [
-        ("Goes to", old_plan["target"], new_plan["target"]),
-        ("Comes from", old_plan["previous"] or {}, new_plan["previous"] or {}),
+        ("Target release:", old_plan["target"], new_plan["target"]),
+        ("Current release:", old_plan["previous"] or {}, new_plan["previous"] or {}),
     ]
     for label, old_release, new_release in releases:
         if old_release.get("reference") != new_release.get("reference"):
             yield {
-                "fact": f"{label} {new_release.get('version', 'nothing')}",
-                "text": f"before: {old_release.get('version', 'nothing')}",
+                "fact": f"{label} {new_release.get('version', 'none')}",
+                "text": f"was {old_release.get('version', 'none')}",
             }
     old_steps, new_steps = ({step["position"]: step for step in plan["steps"]} for plan in (old_plan, new_plan))
     for position in sorted({*old_steps, *new_steps}):
         yield from _describe_step_change(position, old_steps.get(position), new_steps.get(position))
     if old_plan["losses"] != new_plan["losses"]:
         yield {
-            "fact": "What is lost has changed.",
-            "text": "; ".join(new_plan["losses"]) or "Nothing is lost any more.",
+            "fact": "Data loss changed.",
+            "text": "; ".join(new_plan["losses"]) or "No data loss is expected now.",
         }
     if old_plan["approvals"] != new_plan["approvals"]:
-        yield {"fact": "Who must approve has changed.", "text": ""}
+        yield {"fact": "Required approvers changed.", "text": ""}
 
 
 def _describe_step_change(
     position: int, old_step: StepSpec | None, new_step: StepSpec | None
 ) -> Iterator[dict[str, str]]:
     if old_step is None and new_step is not None:
-        yield {"fact": f"Step {position} is new:", "text": new_step["name"]}
+        yield {"fact": f"Step {position} added:", "text": new_step["name"]}
     elif new_step is None and old_step is not None:
-        yield {"fact": f"Step {position} is gone:", "text": old_step["name"]}
+        yield {"fact": f"Step {position} removed:", "text": old_step["name"]}
     elif old_step != new_step and old_step and new_step:
         changed_keys = [name for name in sorted({*old_step, *new_step}) if old_step.get(name) != new_step.get(name)]
-        change_text = "what was seen at the provider" if changed_keys == ["baseline"] else ", ".join(changed_keys)
-        yield {"fact": f"Step {position} has changed:", "text": f"{new_step['name']} ({change_text})"}
+        change_text = "provider state" if changed_keys == ["baseline"] else ", ".join(changed_keys)
+        yield {"fact": f"Step {position} changed:", "text": f"{new_step['name']} ({change_text})"}
 
 
 def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator[dict[str, Any]]:
+    """Yield the lines of a unified diff of the plans' JSON, numbered as in the new plan."""
     old_lines, new_lines = (
         json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old_plan, new_plan)
     )
@@ -73,6 +76,7 @@ def _iter_diff_lines(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterator
         if line.startswith(("---", "+++")):
             continue
         if line.startswith("@@"):
+            # Hunk header: "@@ -old_start,count +new_start,count @@".
             line_number = int(line.split("+")[1].split(",")[0].split(" ")[0]) - 1
             continue
         line_number += line[0] != "-"

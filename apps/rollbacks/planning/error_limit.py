@@ -62,7 +62,7 @@ def _is_manual_change(step: Step) -> bool:
 
 def _build_error_rate_check(environment: Environment) -> CheckStep:
     threshold = environment.error_limit_percent
-    name = f"No more than {threshold:g} % of requests fail"
+    name = f"Error rate is at most {threshold:g}%"
     return CheckStep(name=name, check=Check(failing_percent=threshold, within_seconds=CHECK_TIMEOUT_SECONDS))
 
 
@@ -74,7 +74,7 @@ def _add_follow_up_checks(definition: Definition, environment: Environment, chec
             for stage in definition.verification
         )
     default_stage = Stage(
-        f"The first {MONITORING_MINUTES} minutes",
+        f"First {MONITORING_MINUTES} minutes",
         0,
         MONITORING_MINUTES,
         (check_step, *_build_metric_checks(environment)),
@@ -89,7 +89,7 @@ def _build_metric_checks(environment: Environment) -> list[CheckStep]:
     parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": threshold or 0.01}
     return [
         CheckStep(
-            name=f"{binding.connection.name} counts fewer than {threshold:g} % failed requests",
+            name=f"Error rate in {binding.connection.name} is below {threshold:g}%",
             check=Check(role=binding.role, name=ERROR_RATE_CHECK, parameters=parameters),
         )
         for binding in role_bindings

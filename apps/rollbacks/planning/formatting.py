@@ -20,7 +20,7 @@ from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
 def build_version_box(deployment: Deployment | None, label: str, *, is_target: bool = False) -> dict[str, Any]:
     """Return the `parts/_version_box.html` context for one side of from → to."""
     if deployment is None:
-        return {"label": label, "version": "unknown", "note": "nothing is registered as live"}
+        return {"label": label, "version": "unknown", "note": "no live release recorded"}
     context = {
         "label": label,
         "version": deployment.version,
@@ -30,7 +30,7 @@ def build_version_box(deployment: Deployment | None, label: str, *, is_target: b
         "deployment": deployment.reference,
     }
     if is_target and deployment.usable and deployment.checked_at:
-        context["checked"] = "can be served"
+        context["checked"] = "available"
     return context
 
 
@@ -52,7 +52,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
     if not losses:
         return {"icon": "shield-check", "label": "Data loss", "fact": "None", "text": "no step deletes data"}
     fact, _, remainder = losses[0].partition(". ")
-    detail_text = f"and {len(losses) - 1} more, named below" if len(losses) > 1 else remainder
+    detail_text = f"and {len(losses) - 1} more, listed below" if len(losses) > 1 else remainder
     return {
         "icon": "triangle-alert",
         "label": "Data loss",
@@ -63,6 +63,7 @@ def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
 
 
 def _build_database_cell(plan: PlanDocument) -> dict[str, Any]:
+    """Return the summary cell for the plan's effect on the database, reporting the most serious effect."""
     if any(overwrites_data(step) for step in plan["steps"]):
         return {
             "icon": "triangle-alert",
@@ -76,7 +77,7 @@ def _build_database_cell(plan: PlanDocument) -> dict[str, Any]:
     if schema_verdict and schema_verdict["migrations"]:
         return _build_schema_cell(schema_verdict, bool(data_positions))
     if data_positions:
-        text = f"by step {data_positions[0]}; the portal cannot see what it does there"
+        text = f"by step {data_positions[0]}, whose effects the portal cannot inspect"
         return {"icon": "database", "label": "Data", "fact": "May be changed", "text": text}
     return {"icon": "database", "label": "Data", "fact": "Not changed", "text": "no step writes to a database"}
 
@@ -100,18 +101,18 @@ def _build_schema_cell(schema_verdict: SchemaVerdictSpec, writes_data: bool) -> 
         return {
             "icon": "triangle-alert",
             "label": "Database",
-            "fact": "The old version may not fit it",
-            "text": "a migration since then breaks it; see below",
+            "fact": "May be incompatible with the target",
+            "text": "breaking migration since the target; see below",
             "tone": "person",
         }
     count = len(schema_verdict["migrations"])
-    migrations_text = "1 migration since then" if count == 1 else f"{count} migrations since then"
+    migrations_text = "1 newer migration" if count == 1 else f"{count} newer migrations"
     is_compatible = schema_verdict["fit"] == schema_compatibility.Compatibility.SAFE
     return {
         "icon": "database",
         "label": "Database",
-        "fact": "The old version fits it" if is_compatible and not writes_data else "Changed by this plan",
-        "text": f"{migrations_text}: {'nothing is removed' if is_compatible else 'the old version needs that step'}",
+        "fact": "Compatible with the target" if is_compatible and not writes_data else "Changed by this plan",
+        "text": f"{migrations_text}: {'additive only' if is_compatible else 'the target requires the database step'}",
     }
 
 
@@ -127,14 +128,14 @@ def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, 
         "risk": spec.get("risk", "safe"),
         "usual": spec["usual_seconds"],
         "limit": spec["gives_up_seconds"],
-        "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Reads only"),
+        "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Read-only"),
         "first": format_step_approvers(spec, role_labels),
         "final": is_irreversible(spec),
         "on_failure": spec["on_failure"],
     }
 
 
-NO_UNDO_LABELS = {"human": "Somebody's own work", "gate": "Nothing is sent"}
+NO_UNDO_LABELS = {"human": "Manual step", "gate": "No changes"}
 
 
 def format_step_approvers(spec: StepSpec, role_labels: Mapping[str, str]) -> str:
@@ -152,7 +153,7 @@ def get_executor_name(spec: StepSpec) -> str:
     """Return the name of the provider, or a label for a check, gate or manual step."""
     if spec.get("provider"):
         return registry.get_provider(spec["provider"]).name
-    return {"check": "Portal checks", "gate": "People"}.get(spec["kind"], "A person")
+    return {"check": "Portal", "gate": "Approvers"}.get(spec["kind"], "Manual")
 
 
 def describe_step(spec: StepSpec) -> str:
@@ -163,14 +164,14 @@ def describe_step(spec: StepSpec) -> str:
         )
         hold_seconds = spec.get("holds_seconds")
         return (
-            f"{description}, and go on so for {format_duration(timedelta(seconds=hold_seconds))}"
+            f"{description}, sustained for {format_duration(timedelta(seconds=hold_seconds))}"
             if hold_seconds
             else description
         )
     if spec["kind"] == "human":
         return instructions_to_text(spec["instructions"])
     if spec["kind"] == "gate":
-        return "The run waits for their approval"
+        return "The run waits for approval"
     if preview := spec.get("preview"):
         preview_fields = {name: value for name, value in preview.items() if value}
         return " · ".join(
@@ -180,20 +181,21 @@ def describe_step(spec: StepSpec) -> str:
 
 
 def _describe_url_check(check: CheckSpec) -> str:
-    threshold_text = f"no more than {check['failing_percent']:g} % may fail" if "failing_percent" in check else ""
+    threshold_text = f"error rate must not exceed {check['failing_percent']:g}%" if "failing_percent" in check else ""
     if not (url := check.get("path") or check.get("url")):
-        return f"GET the public address again and again: {threshold_text}"
-    expected_status = check.get("status", "with success")
-    description = f"{check.get('method', 'GET')} {url} must answer {expected_status}"
-    return f"{description}; of all requests {threshold_text}" if threshold_text else description
+        return f"Poll the public URL: {threshold_text}"
+    expected_status = check.get("status", "a success status")
+    description = f"{check.get('method', 'GET')} {url} must return {expected_status}"
+    return f"{description}; {threshold_text}" if threshold_text else description
 
 
 def _describe_provider_check(check: CheckSpec) -> str:
-    """Describe a provider check: "Failed requests over 5 min, below 1 %", "Health · part api"."""
+    """Describe a provider check: "Error rate over 5 min, below 1%", "Health · part api"."""
     parameters = dict(check["parameters"])
     window_text = f" over {parameters.pop('window_minutes')} min" if "window_minutes" in parameters else ""
     thresholds = [
-        f"{bound} {parameters.pop(bound)} {check['unit']}"
+        # Every unit except the percent sign is preceded by a space.
+        f"{bound} {parameters.pop(bound)}{'' if check['unit'] == '%' else ' '}{check['unit']}"
         for bound in ("below", "above")
         if parameters.get(bound) is not None
     ]
@@ -222,7 +224,7 @@ def list_exit_options(plan: PlanDocument) -> list[dict[str, str]]:
             )
         )
         lines += [
-            _build_exit_option("lock", f"From step {step['position']} on", _describe_irreversible_step(step))
+            _build_exit_option("lock", f"From step {step['position']}", _describe_irreversible_step(step))
             for step in irreversible_steps
         ]
         lines += [
@@ -233,14 +235,12 @@ def list_exit_options(plan: PlanDocument) -> list[dict[str, str]]:
     else:
         text = "you can cancel. The current step finishes first, and completed steps can be undone."
         lines.append(_build_exit_option("pause", "At any time", text))
-    failure_text = "the run stops there, and you decide what to do next."
+    failure_text = "the run stops at that step and you decide how to proceed."
     lines.append(_build_exit_option("circle-x", "If a step fails", failure_text))
     for step in plan["steps"]:
         if toggle_name := step.get("turns_off"):
-            cleanup_text = (
-                f"step {step['position']} turns “{toggle_name}” off again, also after a failure or when you cancel."
-            )
-            lines.append(_build_exit_option("zap", "Whatever happens", cleanup_text))
+            cleanup_text = f"step {step['position']} disables “{toggle_name}”, even if the run fails or is cancelled."
+            lines.append(_build_exit_option("zap", "In all cases", cleanup_text))
     return lines
 
 
@@ -302,8 +302,8 @@ def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
 
 
 def _describe_irreversible_step(spec: StepSpec) -> str:
-    losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "What it deletes stays deleted."
-    return f"this cannot be undone: {losses_text} You can still roll forward."
+    losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "Deleted data cannot be recovered."
+    return f"changes cannot be undone. {losses_text} You can still roll forward."
 
 
 def _is_uninterruptible(spec: StepSpec) -> bool:
@@ -311,7 +311,10 @@ def _is_uninterruptible(spec: StepSpec) -> bool:
 
 
 def _describe_uninterruptible(spec: StepSpec) -> str:
-    return f"once sent, it runs at {get_executor_name(spec)} to its end; pausing or cancelling waits for it."
+    return (
+        f"cannot be interrupted once sent to {get_executor_name(spec)}. A pause or cancellation takes effect "
+        "after it finishes."
+    )
 
 
 def _build_exit_option(icon: str, fact: str, text: str) -> dict[str, str]:
@@ -319,6 +322,13 @@ def _build_exit_option(icon: str, fact: str, text: str) -> dict[str, str]:
 
 
 def format_duration(duration: timedelta) -> str:
-    """Format a duration for use in a sentence: "9 min", "40 s"."""
-    seconds = round(duration.total_seconds())
-    return f"{seconds // 60} min" if seconds >= 60 else f"{seconds} s"
+    """Format a duration for use in a sentence: "40s", "3m 5s", "9m", "2h 10m"."""
+    minutes, seconds = divmod(round(duration.total_seconds()), 60)
+    hours, minutes = divmod(minutes, 60)
+    if hours > 0:
+        return f"{hours}h {minutes}m" if minutes else f"{hours}h"
+    if hours < 0:  # the clock was set back
+        return "0s"
+    if minutes:
+        return f"{minutes}m {seconds}s" if seconds else f"{minutes}m"
+    return f"{seconds}s"

@@ -43,24 +43,23 @@ def reject_drill_playbook(definition: Definition, environment: Environment) -> N
     """Raise `ApplicationError` for a drill-only playbook. Called when the plan would change production."""
     if definition.only_practice:
         raise ApplicationError(
-            f"“{definition.name}” is only for practice, and in {environment} it would change what production uses as "
-            "well. Nothing was done. Connect an account or project of its own first."
+            f"“{definition.name}” is for drills only, but running it in {environment} would change resources "
+            "shared with production. Nothing was changed. Connect a separate account or project first."
         )
 
 
 def explain_production_impact(environment: Environment, steps: Iterable[StepSpec]) -> list[str]:
     """Explain which planned steps change production although their environment is not a production one."""
     positions_by_resource: dict[str, list[int]] = {}
-    for role, production_use in (
-        {} if is_production(environment.kind) else get_roles_reaching_production(environment)
-    ).items():
+    production_uses = {} if is_production(environment.kind) else get_roles_reaching_production(environment)
+    for role, production_use in production_uses.items():
         changing_positions = [step["position"] for step in steps if has_changing_step([step], frozenset({role}))]
         positions_by_resource.setdefault(
-            f"what {production_use.environment} {'used once' if production_use.is_past else 'uses'}", []
+            f"resources {'previously used' if production_use.is_past else 'used'} by {production_use.environment}", []
         ).extend(changing_positions)
     return [
         f"Step{'s' * (len(positions) > 1)} {join_names(sorted(map(str, positions)), 'and')} in {environment} "
-        f"change{'s' * (len(positions) == 1)} {resource}. So this counts as a change to production."
+        f"change{'s' * (len(positions) == 1)} {resource}, so this counts as a production change."
         for resource, positions in positions_by_resource.items()
         if positions
     ]

@@ -52,6 +52,7 @@ def observe_all(readings: Sequence[PartReading]) -> list[dict[str, str]]:
 
 
 def _read_part(reading: PartReading) -> None:
+    """Observe one part in a pool thread and store the results on `reading`."""
     action = reading.provider.action(reading.call.action)
     try:
         if action.risk is Risk.DESTRUCTIVE:
@@ -106,7 +107,7 @@ def _store_observation(reading: PartReading, action: Action, observation: Observ
     spec["baseline"][part] = dict(observation.identity)
     if observation.seen is ObservedState.DESIRED:
         reading.findings.append(
-            {"level": "ok", "text": f"Step {spec['position']} has nothing to do now: {observation.summary}"}
+            {"level": "ok", "text": f"Step {spec['position']} currently needs no changes: {observation.summary}"}
         )
     if inverse := reading.provider.inverse_of(reading.call, observation):
         spec["compensation"][part] = {
@@ -119,7 +120,7 @@ def _store_observation(reading: PartReading, action: Action, observation: Observ
 logger = logging.getLogger(__name__)
 
 
-UNKNOWN_LOSS_MESSAGE = "It cannot be told what would be lost, so nothing is let out."
+UNKNOWN_LOSS_MESSAGE = "The step is blocked because its data loss could not be determined."
 
 
 @dataclass(frozen=True)
@@ -137,11 +138,8 @@ def review_destructive_call(provider: Provider, access: ConnectionConfig, call: 
     except ProviderError as error:
         return DestructiveReview(None, (f"{error} {UNKNOWN_LOSS_MESSAGE}",))
     except Exception as error:
-        logger.exception("%s: what %s loses could not be told, by our own fault", provider.slug, call.action)
-        message = (
-            f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__}). "
-            f"{UNKNOWN_LOSS_MESSAGE}"
-        )
+        logger.exception("%s: internal error while previewing the data loss of %s", provider.slug, call.action)
+        message = f"Could not parse the response from {provider.name} ({type(error).__name__}). {UNKNOWN_LOSS_MESSAGE}"
         return DestructiveReview(None, (message,))
     return DestructiveReview(preview, tuple(preview.refusals) if preview else ())
 

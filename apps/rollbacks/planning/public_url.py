@@ -14,7 +14,7 @@ from apps.timeline.exceptions import InvalidInputError
 def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[OmittedStep]]:
     """Return the playbook without the checks and follow-up checks that cannot run, and the skipped checks.
 
-    Raises Unacceptable if that would drop an approval or leave no step.
+    Raises `InvalidInputError` if that would drop an approval or leave no step.
     """
     if environment.public_url:
         return definition, []
@@ -26,8 +26,8 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
         if check.approvals or not steps:
             obstacle = "it requires an approval" if check.approvals else "the playbook has no other step that can run"
             raise InvalidInputError(
-                f"“{check.name}” cannot run because {reason}, and it cannot be skipped because {obstacle}. "
-                "Enter a public URL, or choose another playbook.",
+                f"“{check.name}” cannot run because {reason}, and cannot be skipped because {obstacle}. Enter "
+                "a public URL or select another playbook.",
                 code="public_url_required",
                 field="playbook",
             )
@@ -40,9 +40,9 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Return a warning for each skipped check, and for the served version if it would have been verified."""
-    warnings = [f"“{check.name}” is skipped and proves nothing: {check.because}." for check in dict.fromkeys(skipped)]
+    warnings = [f"The check “{check.name}” will be skipped: {check.because}." for check in dict.fromkeys(skipped)]
     if moves_traffic and environment.serving and not environment.public_url:
-        warnings.append(f"The served version is not verified from outside: {environment} has no public URL.")
+        warnings.append(f"The live version cannot be verified externally: {environment} has no public URL.")
     return warnings
 
 

@@ -32,18 +32,17 @@ class CredentialReplacement:
             "and",
         )
         return (
-            f"The credentials of “{self.connection.name}” are not those that the plan was approved with: replaced by "
-            f"{replacements_text or 'somebody'}. Nothing was sent with them. Somebody who may approve here, "
-            "and did not replace "
-            "them, can let it go on."
+            f"The credentials for “{self.connection.name}” were replaced by "
+            f"{replacements_text or 'an unknown user'} after the plan was created. No request was sent with "
+            "them. An approver who did not replace them must accept them to continue."
         )
 
     def may_accept(self, person: Person, rollback: Rollback) -> PermissionResult:
         """Check whether the person may accept them. A person who replaced them may not."""
         if any(event.actor_id == person.pk for event in self.replacement_events):
             return deny(
-                f"You replaced the credentials of “{self.connection.name}”, so somebody else who may approve here says "
-                "that they are right. Or cancel, and propose it again: the new plan names the new ones."
+                f"You replaced the credentials for “{self.connection.name}”, so another approver must accept "
+                "them. Alternatively, cancel the run and propose a new plan that uses the new credentials."
             )
         return may(person, APPROVE, rollback)
 

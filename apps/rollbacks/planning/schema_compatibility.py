@@ -57,10 +57,10 @@ class AppliedMigration:
     def because(self) -> str:
         """The explanation, as a sentence without its subject."""
         if self.fit == Compatibility.SAFE:
-            return "only adds, so older code does not notice it"
+            return "is additive and does not affect older code"
         if self.fit == Compatibility.NEEDS_STEP:
-            return "removes or changes what older code reads, and can be undone"
-        return "removes or changes what older code reads, and cannot be undone: write one that compensates for it"
+            return "is a breaking change for older code and can be reversed"
+        return "is a breaking change for older code and cannot be reversed, so it needs a compensating migration"
 
     def as_json(self) -> MigrationSpec:
         """Serialize the migration for the plan and the API."""
@@ -101,29 +101,27 @@ class SchemaVerdict:
     def because(self) -> str:
         """The verdict in one or two sentences."""
         if not self.migrations:
-            return f"No migration has run since {self.target}, so it fits today's database."
+            return f"{self.target} is compatible with the current database. No migrations have run since that release."
         if self.compatibility == Compatibility.SAFE:
             count = len(self.migrations)
             explanation = (
-                "The migration since then only adds" if count == 1 else f"All {count} migrations since then only add"
+                "The only newer migration is additive" if count == 1 else f"All {count} newer migrations are additive"
             )
-            return f"{self.target} fits today's database. {explanation}."
+            return f"{self.target} is compatible with the current database. {explanation}."
         if self.steps:
             plural, steps_text = len(self.steps) > 1, join_names([str(step) for step in self.steps], "and")
             change = (
-                f"step{'s' if plural else ''} {steps_text} of this plan change{'' if plural else 's'} the database as "
-                "well"
+                f"step{'s' if plural else ''} {steps_text} of this plan also change{'' if plural else 's'} the database"
             )
-            return f"{self.target} does not fit {self._format_breaking_migrations()}; {change}."
+            return f"{self.target} is incompatible with {self._format_breaking_migrations()}, but {change}."
         if self.compatibility == Compatibility.NEEDS_STEP:
             return (
-                f"{self.target} does not fit {self._format_breaking_migrations()}. It can be undone, "
-                "but no step of this plan does that."
+                f"{self.target} is incompatible with {self._format_breaking_migrations()}. The schema change "
+                "is reversible, but this plan does not reverse it."
             )
         return (
-            f"{self.target} does not fit {self._format_breaking_migrations()}, and that cannot be undone. "
-            "Write a migration that "
-            "compensates for it, or choose a playbook that restores the database."
+            f"{self.target} is incompatible with {self._format_breaking_migrations()}. The schema change is "
+            "irreversible. Write a compensating migration, or select a playbook that restores the database."
         )
 
     @property
@@ -132,7 +130,8 @@ class SchemaVerdict:
         return (
             ""
             if self.is_satisfied
-            else f"{self.target} may fail on today's database, which stays on {self._format_breaking_migrations()}"
+            else f"{self.target} may fail against the current database, which still has "
+            f"{self._format_breaking_migrations()} applied"
         )
 
     def _format_breaking_migrations(self) -> str:
@@ -207,6 +206,7 @@ def predict_database_steps(definition: Definition) -> tuple[int, ...]:
 
 
 def _list_releases_with_migrations(target: Deployment, live: Deployment | None) -> list[Deployment]:
+    """Return the releases after `target` that have migrations and have been live, latest first."""
     if live is None:
         return []
     later_releases = Deployment.objects.filter(environment_id=target.environment_id, deployed_at__gt=target.deployed_at)
@@ -228,7 +228,7 @@ def _collect_migrations(releases: Iterable[Deployment], target: Deployment) -> t
 CREATE_ISSUE_ACTION = "tracker.create_issue"
 
 
-ISSUE_STEP_NAME = "Track the compensating migration"
+ISSUE_STEP_NAME = "Create an issue for the compensating migration"
 
 
 def add_tracking_issue_step(
@@ -259,19 +259,21 @@ def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
     role, _, action = CREATE_ISSUE_ACTION.partition(".")
     lines = [
         (
-            f"- {migration.id} of {migration.version} "
-            f"{migration.because}.{f' To undo it: {migration.down}' if migration.down else ''}"
+            f"- {migration.id} from {migration.version} "
+            f"{migration.because}.{f' To reverse: {migration.down}' if migration.down else ''}"
         )
         for migration in breaking
     ]
-    description = escape_braces("\n".join(["The code went back, and the database did not:", *lines]))
+    description = escape_braces(
+        "\n".join(["The code was rolled back, but these migrations are still applied:", *lines])
+    )
     return ActionStep(
         name=ISSUE_STEP_NAME,
         on_failure=OnFailure.CONTINUE,
         role=role,
         action=action,
         parameters={
-            "title": "Compensate the migrations that {target.version} does not fit",
+            "title": "Write compensating migrations for {target.version}",
             "description": f"{description}\n\n{{incident.title}}. {{incident.url}}",
             "priority": "urgent",
         },

@@ -21,7 +21,7 @@ class FrozenStep:
     @property
     def reason(self) -> str:
         """A sentence naming the blocked step and the cause."""
-        return f"Step {self.position} waits: {self.hold.reason}"
+        return f"Step {self.position} is blocked: {self.hold.reason}"
 
 
 def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch) -> list[FrozenStep]:
@@ -52,6 +52,5 @@ def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: 
 def get_pending_connection_ids(rollback: Rollback, steps: Iterable[Step]) -> frozenset[str]:
     """Return the IDs of the connections through which the run has yet to make changes."""
     planned_steps = load_planned_steps(rollback)
-    return frozenset(planned_steps[step.position].mutating_connection_id for step in steps if not step.is_finished) - {
-        ""
-    }
+    connection_ids = (planned_steps[step.position].mutating_connection_id for step in steps if not step.is_finished)
+    return frozenset(filter(None, connection_ids))

@@ -172,16 +172,17 @@ def _plan_action(
     values: Mapping[str, Any],
     readings: list[PartReading],
 ) -> StepSpec:
+    """Return an action's plan entry, and append one reading per part to `readings`."""
     position = base["position"]
     if step.role in READ_ONLY_ROLES:
-        raise InvalidInputError(f"Step {position}: nothing is changed through {step.role}.", field="playbook")
+        raise InvalidInputError(f"Step {position}: {step.role} connections are read-only.", field="playbook")
     connection = require_connection(environment, step.role, position)
     provider = registry.get_provider(connection.provider)
     action = next((candidate for candidate in provider.actions if candidate.name == step.action), None)
     if action is None or not provider.offers(step.role, action):
         raise InvalidInputError(
-            f"Step {position}: as {step.role}, {provider.name} cannot “{step.action}”. "
-            "Choose another playbook or connection.",
+            f"Step {position}: {provider.name} does not support “{step.action}” as a {step.role} connection. "
+            "Select another playbook or connection.",
             field="playbook",
         )
     parameters = render_placeholders(step.parameters, values, position)
@@ -233,7 +234,7 @@ def _set_parameters(step: ActionStep, spec: StepSpec, parameters: dict[str, Any]
 def render_placeholders(template: Any, values: Mapping[str, Any], position: int) -> Any:
     """Substitute a template's placeholders. Raises `InvalidInputError` if a value is missing."""
     try:
-        return substitute(template, {**values, "time.now": "the time it is sent"})
+        return substitute(template, {**values, "time.now": "[time of sending]"})
     except MissingPlaceholderError as error:
         raise InvalidInputError(f"Step {position}: {error}", field="inputs")
 
@@ -243,8 +244,8 @@ def require_connection(environment: Environment, role: str, position: int) -> Co
     binding = environment.connections.filter(role=role).select_related("connection").first()
     if binding is None:
         raise InvalidInputError(
-            f"Step {position} needs a {role} connection, and {environment} has none. "
-            "Connect one, or choose another playbook.",
+            f"Step {position} requires a {role} connection, but {environment} has none. Add a connection or "
+            "select another playbook.",
             field="playbook",
         )
     return binding.connection
@@ -271,10 +272,9 @@ def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mappi
 
 
 def _plan_follow_up_check(environment: Environment, check: CheckStep, values: Mapping[str, Any]) -> StepSpec:
+    """Plan a follow-up check. Its errors name the check, since it has no step number."""
     try:
         return plan_step(environment, check, FOLLOW_UP_POSITION, values, [])
     except InvalidInputError as error:
-        message = error.message.replace(
-            f"Step {FOLLOW_UP_POSITION}", f"“{check.name}”, which is asked after the run", 1
-        )
+        message = error.message.replace(f"Step {FOLLOW_UP_POSITION}", f"Follow-up check “{check.name}”", 1)
         raise InvalidInputError(message, code=error.code, field="playbook") from error

@@ -29,8 +29,8 @@ def require_available_target(
     usable, reason = candidates.check_availability(target, fetch_host_report(environment))
     if usable is False:
         raise InvalidInputError(
-            f"{target.version} cannot be served any more. {reason} Nobody was asked and nothing was changed. "
-            "Choose another release.",
+            f"{target.version} is no longer available. {reason} No approval was requested and nothing was "
+            "changed. Select another release.",
             field="target",
             code="target_gone",
         )
@@ -41,8 +41,8 @@ def require_reason_if_rolled_back(target: Deployment, reason: str) -> None:
     if target.taken_back_by and not reason:
         raise InvalidInputError(
             (
-                f"{candidates.describe_rolled_back(target)} Nobody was asked. Say why it is right now, "
-                "or choose another one."
+                f"{candidates.describe_rolled_back(target)} No approval was requested. Enter a reason for "
+                "using this release, or select another."
             ),
             field="reason",
             code="taken_back",
@@ -53,22 +53,26 @@ def list_target_warnings(environment: Environment, target: Deployment, kind: str
     """Return warnings for approvers about the target and the live release."""
     rollback_notice = candidates.describe_rolled_back(target)
     warnings = [
-        f"{rollback_notice} It is chosen all the same: {reason}" if rollback_notice and reason else rollback_notice
+        f"{rollback_notice} Reason for selecting it: {reason}" if rollback_notice and reason else rollback_notice
     ]
     hosting = fetch_host_report(environment)
     hosted_release = hosting.deployments.get(target.reference) if hosting else None
     if hosting and hosted_release and hosted_release.served_production is False and kind == "rollback":
-        warnings.append(f"{hosting.host} says that {target.version} has never served production.")
+        warnings.append(f"{hosting.host} reports that {target.version} has never served production traffic.")
     if hosting and hosting.rejects_as_target(target.reference) and kind == "rollback":
-        warnings.append(f"{hosting.host} does not offer {target.version} for a rollback and may refuse it.")
+        warnings.append(
+            f"{hosting.host} does not list {target.version} as a rollback candidate and may reject the request."
+        )
     if (
         hosting
         and hosted_release
         and hosted_release.expires_at
         and hosted_release.expires_at - timezone.now() < EXPIRY_WARNING_WINDOW
     ):
-        warnings.append(f"{hosting.host} deletes {target.version} on {hosted_release.expires_at:%-d %b at %H:%M} UTC.")
+        warnings.append(
+            f"{hosting.host} will delete {target.version} on {hosted_release.expires_at:%-d %b at %H:%M} UTC."
+        )
     if stuck := environment.stuck_release:
         warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
-    warnings += [f"What is live is in doubt. {doubt}" for doubt in get_live_status(environment).warnings]
+    warnings += [f"The live release could not be confirmed. {doubt}" for doubt in get_live_status(environment).warnings]
     return [{"level": "warning", "text": text} for text in warnings if text]

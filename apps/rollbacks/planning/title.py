@@ -65,11 +65,7 @@ def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
             if preview["lost_from"]:
                 restore_time = _format_time(datetime.fromisoformat(preview["lost_from"]).astimezone(zone))
                 return Title(f"Restore {service} data to {restore_time}", f"restore to {restore_time}")
-    return (
-        Title(f"Change {service} data: {destructive_steps[0]['name']}", "the data change")
-        if destructive_steps
-        else None
-    )
+    return Title(f"Change {service} data: {destructive_steps[0]['name']}", "data change") if destructive_steps else None
 
 
 def _build_release_title(service: str, plan: PlanDocument) -> Title | None:
@@ -89,8 +85,8 @@ def _build_variable_title(service: str, steps: Steps, target: DeploymentRef) -> 
     for step in steps:
         if step["action"] == "put_variable_back":
             name = step["parameters"]["variable"]
-            value = f"its value in {target['version']}" if _mentions_target(step, target) else "its former value"
-            return Title(f"Set {name} of {service} back to {value}", f"reset of {name}")
+            value = f"its value in {target['version']}" if _mentions_target(step, target) else "its previous value"
+            return Title(f"Revert {name} on {service} to {value}", f"revert of {name}")
     return None
 
 
@@ -99,7 +95,7 @@ def _build_code_title(service: str, steps: Steps) -> Title | None:
         parameters = step["parameters"]
         if step["action"] == "reset_branch":
             return Title(
-                f"Reset the code of {service} to {parameters['commit'][:12]}", f"reset to {parameters['commit'][:12]}"
+                f"Reset the {service} branch to {parameters['commit'][:12]}", f"reset to {parameters['commit'][:12]}"
             )
         if pull_request := parameters.get("reverts") or parameters.get("pull_request"):
             number = (re.findall(r"\d+", str(pull_request)) or [pull_request])[-1]
@@ -117,13 +113,13 @@ def _build_flags_title(service: str, steps: Steps) -> Title | None:
         if step["action"] in FLAG_STATE_BY_ACTION and (flags := step["parts"]):
             flags_text = f"flag {flags[0]}" if len(flags) == 1 else f"{len(flags)} flags"
             flag_state = FLAG_STATE_BY_ACTION[step["action"]]
-            return Title(f"Turn {flag_state} {flags_text} of {service}", f"switch-{flag_state} of {flags_text}")
+            return Title(f"Turn {flag_state} {flags_text} on {service}", f"turning {flag_state} {flags_text}")
     return None
 
 
 def _build_cache_title(service: str, steps: Steps) -> Title | None:
     clears_cache = any(step["action"] in {"delete_prefix", "flush"} for step in steps)
-    return Title(f"Clear the cache of {service}", "clearing of the cache") if clears_cache else None
+    return Title(f"Clear the {service} cache", "cache purge") if clears_cache else None
 
 
 def _format_time(local_time: datetime) -> str:

@@ -46,7 +46,7 @@ def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) 
     if not worker_count:
         return "The background worker is not running. The run cannot continue."
     if frozen and any(step.kind == "action" and step.state in {"pending", "running"} for step in steps):
-        return "It waits until rollbacks are allowed again."
+        return "The run is blocked until the rollback freeze is lifted."
     return ""
 
 

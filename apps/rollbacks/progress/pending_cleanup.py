@@ -17,13 +17,13 @@ from apps.rollbacks.states import StepState
 
 @dataclass(frozen=True)
 class ActiveToggle:
-    """A toggle that is on. `confirmed` is False while its step is in progress or its outcome is unknown.
+    """A toggle that is on. `sure` is False while its step is in progress or its outcome is unknown.
 
     Step `position` turned it on; step `off_position` turns it off however the run ends.
     """
 
     name: str
-    sure: bool
+    sure: bool  # named after the API field
     since: datetime | None
     position: int
     off_position: int
@@ -38,10 +38,8 @@ def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[
     snapshots, steps_by_position = _snapshot_if_toggled(rollback, plan, steps), {step.position: step for step in steps}
     toggles = []
     for toggle_step in scheduler.list_active_toggles(snapshots):
-        step_row, cleanup_step = (
-            steps_by_position[toggle_step.position],
-            next(iter(scheduler.list_cleanup_steps(toggle_step, snapshots)), None),
-        )
+        step_row = steps_by_position[toggle_step.position]
+        cleanup_step = next(iter(scheduler.list_cleanup_steps(toggle_step, snapshots)), None)
         if cleanup_step:
             since = step_row.finished_at or step_row.applied_at or step_row.started_at
             confirmed = step_row.state == StepState.SUCCEEDED

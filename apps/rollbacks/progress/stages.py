@@ -19,7 +19,7 @@ STAGE_MARKS = {
 }
 
 
-NOT_CHECKED_YET = {"mark": "running", "text": "not asked yet", "at": None}
+NOT_CHECKED_YET = {"mark": "running", "text": "not checked yet", "at": None}
 
 
 def list_stage_rows(rollback: Rollback) -> list[dict[str, Any]]:

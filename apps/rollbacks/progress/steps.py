@@ -34,7 +34,7 @@ INDICATOR_STATES = {
     "failed": "disproved",
     "waiting": "not_yet",
 }
-RESPONSE_TITLES = {"failed": "Not accepted", "unknown": "Unconfirmed"}
+RESPONSE_TITLES = {"failed": "Rejected", "unknown": "Unconfirmed"}
 DIRECTIONS = {"→": "sent", "←": "answered"}
 FAILED_STATES = frozenset({"failed", "unknown"})
 EXPANDED_STATES = STEP_IN_PROGRESS_STATES | FAILED_STATES
@@ -66,12 +66,16 @@ def format_with_versions(text: str, rollback: Rollback) -> str:
 
 def replace_references(text: str, environment: Environment) -> str:
     """Replace references to the environment's recent deployments with their versions."""
+    # Cache the versions on the instance, since this runs for every message on a page.
     if "_versions" not in environment.__dict__:
         recent_deployments = environment.deployments.order_by("-deployed_at").values_list("reference", "version")[
             :MAX_VERSION_LOOKUPS
         ]
         environment.__dict__["_versions"] = [
-            (reference, version) for reference, version in recent_deployments if len(reference) > 5
+            # Very short references are skipped, because they could match ordinary text.
+            (reference, version)
+            for reference, version in recent_deployments
+            if len(reference) > 5
         ]
     for reference, version in environment.__dict__["_versions"]:
         text = text.replace(reference, version)
@@ -82,7 +86,7 @@ def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | N
     """Return an action step's three status indicators, or None if nothing was requested yet."""
     if step.kind != "action" or not step.lamps:
         return None
-    final_label = "Serving" if step.role == "hosting" else "Effective"
+    final_label = "Serving" if step.role == "hosting" else "Applied"
     response = RESPONSE_TITLES.get(step.lamps.get("accepted", {}).get("state"), "Accepted")
     labels = (("Requested", "requested"), (response, "accepted"), (final_label, "serving"))
     return [_build_indicator(step, rollback, name, key) for name, key in labels]
@@ -105,6 +109,7 @@ def get_support_url(step: Step) -> str:
 
 
 def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, Any]:
+    """Return a step's state and, while it is in progress, its timeout and whether it can be interrupted."""
     row = {"position": step.position, "title": step.name, "state": step.state, "by_hand": step.kind == "human"}
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
@@ -133,7 +138,7 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "proofs": [] if counts else list_readings(step, rollback) or list_part_results(step, spec),
         "counts": counts,
         "log": log,
-        "log_label": f"What was sent and answered in step {step.position}",
+        "log_label": f"Request log for step {step.position}",
         "support": get_support_url(step),
     }
     if step.state == "pending" and rollback.state in FINAL_STATES:
@@ -164,9 +169,9 @@ def _build_approval_fields(
     ):
         return {}
     lines = {
-        StepApprovalState.NEEDED: f"{approvers} must approve before it begins",
-        StepApprovalState.ASKED: f"waiting for {approvers}",
-        StepApprovalState.GRANTED: f"{approvers} approved",
+        StepApprovalState.NEEDED: f"requires approval from {approvers}",
+        StepApprovalState.ASKED: f"waiting for approval from {approvers}",
+        StepApprovalState.GRANTED: f"approved by {approvers}",
         StepApprovalState.REFUSED: step.message,
     }
     state_labels = {StepApprovalState.ASKED: "Waiting for approval", StepApprovalState.REFUSED: "Rejected"}
@@ -178,6 +183,7 @@ def _build_approval_fields(
 
 
 def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
+    """Return the one-line summary under a step's name: executor, parts, attempts and message."""
     segments = [get_executor_name(spec)]
     named_parts = [part for part in spec.get("parts", []) if part]
     if named_parts:
@@ -187,7 +193,7 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     if step.compensated:
         segments.append("undone")
     elif step.undo_until:
-        segments.append("asked to undo, not seen yet")
+        segments.append("undo requested, not yet verified")
     if step.state == "pending":
         segments.append(format_with_versions(describe_step(spec), rollback))
     elif step.state == "running" and step.kind == "human":
@@ -207,7 +213,7 @@ def _format_attempts(attempts: list[Attempt], step: Step) -> str:
         first_attempt = next(
             candidate for candidate in apply_attempts if candidate.part == latest.part and candidate.number == 1
         )
-        return f"attempt {latest.number}; the first: {first_attempt.get_state_display().lower()}"
+        return f"attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
     if step.state in STEP_IN_PROGRESS_STATES:
         return f"attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
     return ""
@@ -229,31 +235,31 @@ def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dic
 
 def _format_done_indicator(step: Step, key: str) -> str:
     verified, total = count_verified(step)
-    locations_text = f"at all {total} places," if key == "serving" and verified == total > 1 else ""
+    locations_text = f"all {total} verified," if key == "serving" and verified == total > 1 else ""
     provider = registry.get_provider(step.provider).name
-    return {"requested": "sent", "accepted": f"{provider} said yes", "serving": locations_text or "seen"}[key]
+    return {"requested": "sent", "accepted": f"by {provider}", "serving": locations_text or "verified"}[key]
 
 
 def _format_pending_indicator(step: Step, rollback: Rollback, key: str, indicator: Mapping[str, Any]) -> str:
     """Explain briefly why an indicator is not done. The row shows the full message."""
     verified, total = count_verified(step)
     if key == "serving" and total > 1:
-        return f"{verified} of {total} places so far"
+        return f"{verified} of {total} verified"
     provider = registry.get_provider(step.provider).name
     if key == "accepted" and indicator.get("state") == "failed":
-        return f"{provider} refused"
+        return f"rejected by {provider}"
     if key == "accepted" and indicator.get("state") == "unknown":
-        return f"no clear answer from {provider}"
+        return f"no conclusive response from {provider}"
     return format_with_versions(
-        indicator.get("text", "") or ("not reached" if rollback.state in FINAL_STATES else "not yet"), rollback
+        indicator.get("text", "") or ("not reached" if rollback.state in FINAL_STATES else "pending"), rollback
     )
 
 
 def _parse_reading(mark: str, text: str) -> dict[str, str]:
-    """Split the location from a reading: `share.example → v2.30.4`, or `https://… still answers v2.31.0`."""
+    """Split the location from a reading: `share.example → v2.30.4`, or a URL followed by a description."""
     location, arrow, description = text.partition(" → ")
     if arrow:
-        description = f"serves {description}" if mark == "done" else f"still {description}"
+        description = f"serving {description}" if mark == "done" else f"still {description}"
     elif text.startswith("http"):
         location, _, description = text.partition(" ")
     return {"state": READING_MARKS.get(mark, mark), "fact": location, "text": description}
@@ -264,7 +270,9 @@ def _build_timeout_fields(step: Step) -> dict[str, Any]:
     since = step.applied_at or step.started_at
     if since is None or not step.gives_up_seconds:
         return {}
-    consequence = "and has then failed." if step.kind == "check" else "and asks you. Nothing is sent twice."
+    consequence = (
+        "and then fails." if step.kind == "check" else "and then requires a decision. No request is sent twice."
+    )
     return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}
 
 
@@ -279,7 +287,7 @@ def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, Any]:
         "most": spec["call_seconds"],
         "limit": spec["call_seconds"],
         **({"runs_on": cancel_effect, "ends": True} if cancel_effect else {}),
-        "gives_up": "and is ended then. A person looks before anything is repeated.",
+        "gives_up": "and is then aborted. An operator must review the step before any retry.",
         "gives_up_at": in_flight.send_before,
     }
 

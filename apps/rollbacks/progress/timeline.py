@@ -79,7 +79,8 @@ STATE_BY_KIND = {
 }
 
 
-EFFECT_SUMMARY_RE = re.compile(r"(?:Done|Applied): (?!.*(?:Done|Applied): ).*")  # older versions wrote "Applied"
+# Older versions wrote "Done" or "Applied".
+EFFECT_SUMMARY_RE = re.compile(r"(?:Completed|Done|Applied): (?!.*(?:Completed|Done|Applied): ).*")
 
 
 @dataclass(frozen=True)
@@ -106,9 +107,10 @@ def list_run_entries(rollback: Rollback, plan: PlanDocument) -> list[RunTimeline
         replace(line, text=format_with_versions(line.text, rollback))
         for line in _iter_entries(visible_events, step_kinds)
     ]
-    return [line for line, newer in zip(lines, [None, *lines], strict=False) if not _is_duplicate(line, newer)][
-        :MAX_ENTRIES
+    distinct_lines = [
+        line for line, newer in zip(lines, [None, *lines], strict=False) if not _is_duplicate(line, newer)
     ]
+    return distinct_lines[:MAX_ENTRIES]
 
 
 def _is_duplicate(line: RunTimelineEntry, newer: RunTimelineEntry | None) -> bool:
@@ -153,16 +155,15 @@ def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
         return
     latest, oldest = checks[0], checks[-1]
     names = ", ".join(str(event.details["name"]) for event in reversed(checks))
-    text = f"Steps {oldest.details['position']} to {latest.details['position']} are done: {names}."
+    text = f"Steps {oldest.details['position']} to {latest.details['position']} completed: {names}."
     yield RunTimelineEntry(str(latest.seq), latest.occurred_at, text, state="succeeded", of="step")
 
 
 def _build_entry(event: Event) -> RunTimelineEntry:
     base_entry = build_entry(event)
     text = base_entry.text.strip()
-    if event.kind == events.FAILED.name and (
-        summary_match := EFFECT_SUMMARY_RE.search(text)
-    ):  # the step's entry has the cause
+    # Omit the cause of a failed run, which the step's own entry already shows.
+    if event.kind == events.FAILED.name and (summary_match := EFFECT_SUMMARY_RE.search(text)):
         text = f"Run failed. {summary_match[0]}"
     state, subject_kind = STATE_BY_KIND.get(event.kind, ("", ""))
     return RunTimelineEntry(

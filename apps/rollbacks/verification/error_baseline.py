@@ -33,9 +33,8 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     ):
         return check_result
     explanation = (
-        f"Before {release.version} went live {baseline_percent:.3g} % failed as well, "
-        "so these errors have another cause, which "
-        "this rollback does not cure."
+        f"The error rate was already {baseline_percent:.3g}% before {release.version} went live, so these "
+        "errors have a different cause that this rollback will not fix."
     )
     return replace(
         check_result, ok=True, message=f"{check_result.message} {explanation}", readings=(("done", explanation),)

@@ -79,11 +79,13 @@ def run_due_checks() -> int:
 
 
 def _check_stage(stage_id: UUID) -> bool:
+    """Claim a stage, run its checks and save the results. Return False if another worker has claimed it."""
     stage = _claim_stage(stage_id)
     if stage is None:
         return False
     run = stage.rollback
     last_change_at = get_last_change_at(load_planned_steps(run), run.steps.all())
+    # With no samples, the stage is marked as superseded.
     samples = (
         [] if run.has_successor else [_sample_check(run, PlannedStep(spec), last_change_at) for spec in stage.checks]
     )
@@ -114,7 +116,7 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
     try:
         provider_result = run_provider_check(planned_step, planned_step.get_read_access(rollback), {}, since)
     except ObjectDoesNotExist:
-        return CheckSample(name, None, "The connection that it is asked through is gone.", grace_period)
+        return CheckSample(name, None, "The connection for this check no longer exists.", grace_period)
     except (DecryptionError, EncryptionKeysError) as error:
         return CheckSample(name, None, str(error), grace_period)
     return CheckSample(name, provider_result.holds, provider_result.message, grace_period)

@@ -83,13 +83,13 @@ def apply_poll(previous: HoldProgress | None, passing: bool | None, now: datetim
     if previous is None:
         return HoldProgress(required, now, now if passing else None)
     elapsed = now - previous.polled_at
-    on_schedule = (
-        0 <= elapsed.total_seconds() <= MAX_POLL_DELAY_SECONDS + previous.next_poll_seconds
-    )  # negative if the clock was set back
+    # `elapsed` is negative if the clock was set back.
+    on_schedule = 0 <= elapsed.total_seconds() <= MAX_POLL_DELAY_SECONDS + previous.next_poll_seconds
     gap = timedelta() if on_schedule else elapsed
     updated = replace(previous, polled_at=now, unobserved=previous.unobserved + gap)
     if passing is False:
         return replace(updated, passing_since=None)
     if previous.passing_since is None:
         return replace(updated, passing_since=now if passing else None)
+    # Move the start forward, so that unreadable or unpolled time does not count as passing.
     return replace(updated, passing_since=previous.passing_since + (elapsed if passing is None else gap))

@@ -44,6 +44,7 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
     """Run a metric check over the part of its window that is after `since`. Never raises."""
     elapsed_minutes = math.floor((now - since).total_seconds() / 60)
     window_minutes = min(float(planned_step.check_call.parameters["window_minutes"]), float(elapsed_minutes))
+    # If the source's window reaches back before the change, retry once with a shorter one.
     for _ in range(2):
         if window_minutes < _get_min_window(planned_step):
             break
@@ -56,9 +57,7 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
         if check_result.value is None or overlap_minutes <= 0:
             return check_result
         window_minutes -= math.ceil(overlap_minutes)
-    return unknown_result(
-        f"Only what is measured after the change at {since:%H:%M} UTC counts. That is not enough yet."
-    )
+    return unknown_result(f"Not enough data yet. Only measurements after the change at {since:%H:%M} UTC are used.")
 
 
 def _get_min_window(planned_step: PlannedStep) -> float:

@@ -26,7 +26,7 @@ def run_provider_check(
 ) -> CheckResult:
     """Run the check once. Never raises. Call outside a transaction.
 
-    Row counts are compared with `baseline`. Metrics use only data after `since`, the time of the run's last change.
+    Row counts are compared with `before`. Metrics use only data after `since`, the time of the run's last change.
     """
     if since and measured_window.is_windowed(planned_step):
         return measured_window.examine_since(planned_step, access, since, timezone.now())

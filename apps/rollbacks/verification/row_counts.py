@@ -51,10 +51,10 @@ def _fetch_counts(
             check_result = planned_step.provider.examine(access, planned_step.check_call)
             release_baseline = row_count_baselines.get_release_baseline(leased_run.rollback, planned_step, access)
     except ObjectDoesNotExist:
-        check_result = unknown_result("The connection that counts is gone.")
+        check_result = unknown_result("The connection used to count rows no longer exists.")
     except (DecryptionError, EncryptionKeysError) as error:
         check_result = unknown_result(str(error))
-    journal.add_line(f"before the first change: {check_result.message}")
+    journal.add_line(f"baseline: {check_result.message}")
     return check_result, release_baseline
 
 
@@ -125,12 +125,12 @@ class CountComparison:
         if lost_since_release > max(self.lost, self.max_lost):
             rows_text = "1 row is" if lost_since_release == 1 else f"{lost_since_release:,} rows are"
             return (
-                f"{self.name}: {rows_text} missing since before the release ({self.before_release:,} then, "
+                f"{self.name}: {rows_text} missing since the release ({self.before_release:,} before, "
                 f"{self.after:,} now)."
             )
         direction, limit = ("missing", self.max_lost) if self.lost else ("new", self.max_gained or 0)
         rows_text, change_text = f"{abs(self.difference or 0):,}", f"{self.before:,} before the run, {self.after:,} now"
-        limit_text = f"; up to {limit:g} may be" if limit else ""
+        limit_text = f"; {limit:g} allowed" if limit else ""
         return (
             f"{self.name}: {rows_text} {'row is' if rows_text == '1' else 'rows are'} {direction} "
             f"({change_text}{limit_text})."
@@ -156,7 +156,7 @@ def compare(check_result: CheckResult, baseline: Mapping[str, Any], parameters: 
         return check_result
     counts = _build_comparisons(baseline, check_result.counts, parameters)
     if not counts:
-        return unknown_result("Nothing was counted before the run, so there is nothing to compare with.")
+        return unknown_result("No baseline row counts were recorded before the run.")
     violations = [count.violation for count in counts if not count.is_within_limits]
     text = f"{' '.join(violations) if violations else _format_success(counts)} {describe_baseline(baseline)}"
     lines = tuple(("done" if count.is_within_limits else "failed", _format_count(count)) for count in counts)
@@ -168,10 +168,10 @@ def describe_baseline(baseline: Mapping[str, Any]) -> str:
     if release_baseline := baseline.get("released"):
         counted_at = datetime.fromisoformat(release_baseline["at"])
         return (
-            f"Compared with {counted_at:%Y-%m-%d %H:%M} UTC, before {release_baseline['release']}, "
-            "and with right before the rollback."
+            f"Compared with counts from {counted_at:%Y-%m-%d %H:%M} UTC (before "
+            f"{release_baseline['release']}) and from just before the rollback."
         )
-    return "Compared with right before the rollback, not with before the release: nothing was counted then."
+    return "Compared only with counts from just before the rollback. No counts from before the release are available."
 
 
 def add_comparison(
@@ -194,16 +194,16 @@ def build_table_rows(baseline: Mapping[str, Any]) -> list[dict[str, str]]:
             "state": "" if count["after"] is None else "passed" if count["within_limits"] else "failed",
             "before": f"{count['before']:,}",
             "after": "–" if count["after"] is None else f"{count['after']:,}",
-            "difference": f"{count['difference']:+,}"
-            if count["difference"]
-            else "–"
-            if count["after"] is None
-            else "0",
+            "difference": "–" if count["after"] is None else _format_difference(count["difference"]),
             "lost": "–" if count["after"] is None else f"{max(count['lost'], count.get('lost_since_release') or 0):,}",
             "released": "" if count.get("before_release") is None else f"{count['before_release']:,}",
         }
         for count in serialize_counts(baseline)
     ]
+
+
+def _format_difference(difference: int) -> str:
+    return f"{difference:+,}" if difference else "0"
 
 
 def _build_comparisons(
@@ -220,7 +220,7 @@ def _build_comparisons(
 def _format_success(counts: Sequence[CountComparison]) -> str:
     any_missing = any(count.lost for count in counts)
     any_missing = any_missing or any(count.lost_since_release for count in counts)
-    summary = "No more rows are missing than may be" if any_missing else "No rows are missing"
+    summary = "Missing rows are within the allowed limit" if any_missing else "No rows are missing"
     return f"{summary}: {', '.join(map(_format_count, counts))}."
 
 

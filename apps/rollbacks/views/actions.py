@@ -33,10 +33,10 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     decision, note = request.POST.get("decision", "approve"), request.POST.get("note", "").strip()
     if decision == "reject" and not note:
-        error_message = "Say why you reject it: write a word to the others, then reject again. Nothing was decided."
+        error_message = "Enter a note explaining why you are rejecting this plan. Your decision was not recorded."
         return _render_with_error(request, rollback, error_message, "note")
     if password_error := verify_inline_password(request):
-        return _render_with_error(request, rollback, f"{password_error} Nothing was decided.", "password")
+        return _render_with_error(request, rollback, f"{password_error} Your decision was not recorded.", "password")
     require_recent_sign_in(request, next_url=get_detail_url(rollback))
     viewed_hash = request.POST.get("plan_hash", "")
     try:
@@ -53,7 +53,7 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
         return _render_changes(request, rollback, viewed_hash)
     except InvalidInputError as error:
         return _render_with_error(
-            request, rollback, f"{error.message} Nothing was approved.", str(error.extra.get("field", ""))
+            request, rollback, f"{error.message} Your approval was not recorded.", str(error.extra.get("field", ""))
         )
     return redirect(get_detail_url(rollback))
 
@@ -90,13 +90,13 @@ def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, s
 
 def _describe_production_change(rollback: Rollback) -> dict[str, Any]:
     live, planned_live = rollback.environment.live, rollback.previous
-    fact = f"Live now is {live.version if live else 'nothing that is registered'}."
+    fact = f"The live release is now {live.version if live else 'unknown'}."
     if desired := rollback.environment.desired:
         fact += f" The rollout of {desired.version} is incomplete."
     text = (
-        f"The plan was made to replace {planned_live.version}."
+        f"The plan was created to replace {planned_live.version}."
         if planned_live
-        else "The plan was made while nothing was live."
+        else "No release was live when the plan was created."
     )
     return {"sentences": [{"fact": fact, "text": text}], "lines": []}
 
@@ -107,7 +107,7 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     proposal_input, draft = proposals.prepare_replan(rollback, by=request.person)
     replanned = proposals.replan(rollback, proposal_input, draft)
-    messages.success(request, "Plan updated. Earlier votes were cleared.")
+    messages.success(request, "Plan updated. Previous approvals were cleared.")
     return redirect(get_detail_url(replanned))
 
 
@@ -123,7 +123,7 @@ def create_resumption(request: Request, pk: UUID) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     if lifecycle.resume(rollback, by=request.person, reason=request.POST.get("reason", "")).pause_requested:
         messages.info(
-            request, "After this long pause, one more person must approve before it continues. Approval was requested."
+            request, "Approval requested. After a long pause, one more user must approve before the run resumes."
         )
     return redirect(get_detail_url(rollback))
 

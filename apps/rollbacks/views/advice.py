@@ -64,7 +64,7 @@ def create_choice(request: Request, incident: UUID) -> HttpResponse:
     decision_record.record_choice(
         assessment, by=request.person, strategy=strategy, playbook=playbook, reason=params.get("reason", "")
     )
-    messages.success(request, "What you decided is in the incident's timeline, with its reason.")
+    messages.success(request, "Decision and reason added to the incident timeline.")
     return redirect(_get_next_url(assessment, strategy, playbook))
 
 

@@ -25,7 +25,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     playbook = get_or_404(Playbook.objects.select_related("organisation", "published"), request, slug=slug)
     revision = find_latest_draft(playbook) or playbook.published
     if revision is None:
-        raise NotFoundError("There is no text to try out yet.")
+        raise NotFoundError("This playbook has no revision to dry-run.")
     incidents = dry_run.list_recent_incidents(request.person)
     selected_incident = next(
         (incident for incident in incidents if incident.pk == _parse_uuid(request.GET.get("incident", ""))), None

@@ -18,12 +18,12 @@ class FilterForm(forms.Form):
     """Filters the rollback list. If a value is invalid, no filter is applied."""
 
     q = forms.CharField(label="Search", required=False, max_length=100)
-    state = forms.ChoiceField(label="State", required=False)
-    service = PickerField(label="Service", required=False, empty="Any service", by_value=True)
+    state = forms.ChoiceField(label="Status", required=False)
+    service = PickerField(label="Service", required=False, empty="All services", by_value=True)
 
     def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.fields["state"].choices = [("", "Any state"), *RollbackState.choices]  # type: ignore[attr-defined]
+        self.fields["state"].choices = [("", "All statuses"), *RollbackState.choices]  # type: ignore[attr-defined]
         bind_pickers(self, service=get_picker("services", person))
         self.fields["q"].widget.attrs["type"] = "search"
 

@@ -80,7 +80,7 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
             "can_vote": False,
             "is_requester": False,
             "outdated_hash": viewed_hash,
-            "status_text": "The plan changed while you read.",
+            "status_text": "The plan changed while you were reviewing it.",
         }
         context["ballot"] = {**context["ballot"], **stale_ballot}
     return render(request, "rollbacks/_ballot_again.html", context)
@@ -90,6 +90,7 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
 def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Worker availability and its effect on the viewer's ballot. Responds with 204 if it has not changed."""
     get_minimal_rollback_or_404(request, pk)
+    # `were` is "1" if any worker was running when the page was last rendered.
     if request.GET.get("were") == str(int(count_live_workers() > 0)):
         return HttpResponse(status=204)
     return render(

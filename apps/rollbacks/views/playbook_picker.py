@@ -73,9 +73,9 @@ def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
     try:
         incidents = Incident.objects.visible_to(person).filter(pk=UUID(incident_id))
     except ValueError:
-        raise NotFoundError("There is no such thing here.") from None
+        raise NotFoundError("Not found.") from None
     if (incident := incidents.select_related("environment").first()) is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     return _build_choices(list_available(incident, kind))
 
 

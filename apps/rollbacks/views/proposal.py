@@ -63,7 +63,9 @@ def new_rollback(request: Request) -> HttpResponse:
     playbook_form = PlaybookForm(incident, kind, playbooks, requested_slug)
     selected = playbook_form.get_selected(playbooks)
     if request.method == "POST" and not (selected and selected[0].slug == request.POST.get("playbook")):
-        messages.error(request, "That playbook is not offered here any more. Nothing was proposed. Choose another one.")
+        messages.error(
+            request, "This playbook is no longer available, so no proposal was created. Select another playbook."
+        )
     elif request.method == "POST" and selected:
         try:
             return _submit_proposal(request, incident, selected)
@@ -84,7 +86,7 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
         .first()
     )
     if last_rollback is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     return redirect(f"/rollbacks/new/?incident={last_rollback.incident_id}&kind=forward")
 
 
@@ -93,10 +95,10 @@ def _get_incident(request: Request) -> Incident:
     try:
         incidents = Incident.objects.visible_to(request.person).filter(pk=UUID(incident_id))
     except ValueError:
-        raise NotFoundError("Choose the incident first.")
+        raise NotFoundError("Select an incident first.")
     incident = incidents.select_related("service", "environment__service", "environment__live").first()
     if incident is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("Not found.")
     return incident
 
 
@@ -121,6 +123,7 @@ def _submit_proposal(request: Request, incident: Incident, selected: tuple[Playb
 def _build_context(
     request: Request, incident: Incident, selected: tuple[Playbook, Definition] | None
 ) -> dict[str, Any]:
+    """Return the proposal form's context: the targets, the inputs, and previews of the steps and approvals."""
     kind = str(selected[1].kind) if selected else request.GET.get("kind", "rollback")
     all_targets = candidates.list_targets(incident.environment, incident.started_at if kind == "rollback" else None)
     keeps_release = selected is not None and selected[1].keeps_release
@@ -211,7 +214,8 @@ def _get_default_target_id(targets: list[candidates.Target], incident: Incident,
         is_eligible = (
             target.deployment.good is not False and not target.deployment.taken_back_by and not target.is_stuck
         )
-        if target.known_good if kind == "rollback" else is_newer and is_eligible:
+        is_default = target.known_good if kind == "rollback" else is_newer and is_eligible
+        if is_default:
             return str(target.deployment.pk)
     return ""
 

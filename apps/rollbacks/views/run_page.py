@@ -104,11 +104,11 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "run_ahead": find_run_ahead(rollback, now),
         "current_step": find_current_step(rollback, steps, active_toggles),
         "done_step_count": sum(step.state in DONE_STEP_STATES for step in steps),
-        **_changes_context(rollback, changes),
+        **_build_changes_context(rollback, changes),
         "stages": list_stage_rows(rollback),
         "fallback": find_fallback(rollback, plan, steps),
         "title": rollback.question.title,
-        "status_summary": _failure(rollback, steps, changes)
+        "status_summary": _describe_partial_failure(rollback, steps, changes)
         or _format_status_summary(rollback, steps, traffic_steps, health, blocker),
         "rollout_progress": _get_rollout_progress(traffic_steps),
         "pin": _get_active_pin(rollback),
@@ -173,20 +173,20 @@ def _build_source_context(
 
 def _get_source_label(rollback: Rollback, *, changes_release: bool, keeps_release: bool) -> str:
     if not changes_release:
-        return "Stays live" if keeps_release else "Live when this was planned"
+        return "Stays live" if keeps_release else "Live at planning time"
     if rollback.approved_at is not None:
         return "From"
     environment = rollback.environment
     if environment.desired_id and environment.desired_id == rollback.previous_id:
-        return "From, rollout stuck" if environment.stuck_reason else "From, rolling out"
-    return "From, live now"
+        return "From (rollout stuck)" if environment.stuck_reason else "From (rolling out)"
+    return "From (live now)"
 
 
 def _build_error_note(health: ChartData) -> dict[str, str]:
     """Return a note for the live version while its requests are failing."""
     if not health.is_failing:
         return {}
-    return {"note": f"{health.readings.error_percent:.0f} % of requests fail", "note_tone": "broken"}
+    return {"note": f"{health.readings.error_percent:.0f}% error rate", "note_tone": "broken"}
 
 
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
@@ -200,7 +200,7 @@ def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, Any]:
     return {
         "recovery_deadline": deadline,
         "rail_now": min(ended_at or now, deadline),
-        "rail_label": "in order" if recovery_at else "resolved" if ended_at else "now",
+        "rail_label": "recovered" if recovery_at else "resolved" if ended_at else "now",
         "is_counting_down": ended_at is None and now < deadline,
         "rail_marks": marks,
         "target_at": get_recovery_target_at(rollback),
@@ -282,13 +282,13 @@ def _get_active_pin(rollback: Rollback) -> Pin | None:
     return Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None).first()
 
 
-def _failure(rollback: Rollback, steps: list[Step], changes: list[Change]) -> str:
+def _describe_partial_failure(rollback: Rollback, steps: list[Step], changes: list[Change]) -> str:
     """Summarize a run that failed after making changes; return an empty string for any other run."""
     cause = describe_failure(steps, changes) if rollback.state == "failed" else ""
     return f"{cause} {summarize(changes)}".strip() if cause else ""
 
 
-def _changes_context(rollback: Rollback, changes: list[Change]) -> dict[str, Any]:
+def _build_changes_context(rollback: Rollback, changes: list[Change]) -> dict[str, Any]:
     """Return the number of steps per effect and, for a failed or cancelled run, the steps themselves."""
     groups = group_by_effect(changes)
     counts = [f"{len(group)} {effect.label.lower()}" for effect, group in groups if effect != Effect.UNCHANGED]
@@ -303,30 +303,27 @@ def _format_status_summary(
 ) -> str:
     """Return one or two sentences on what the run is doing and whether it is having an effect."""
     if rollback.state == "succeeded":
-        return f"All required steps are done. {_describe_error_rate(health)}"
+        return f"All required steps completed. {_describe_error_rate(health)}"
     if rollback.state == "cancelled":
-        return "No more steps will run. The list shows which steps took effect."
+        return "No further steps will run. See the list for the steps that were applied."
     if rollback.state not in {"queued", "running"}:
         return format_with_versions(rollback.reason, rollback)
     if waiting_step_row := find_step_awaiting_approval(steps):
-        return f"Step {waiting_step_row.position} waits for approval: {waiting_step_row.name}."
+        return f"Step {waiting_step_row.position} is waiting for approval: {waiting_step_row.name}."
     current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
     if blocker and not (current_step and _is_progressing(current_step)):
         return blocker
-    activity = f"{current_step.name}." if current_step else "The next step begins."
-    return " ".join(
-        filter(
-            None, (_describe_rollout(rollback, current_step, traffic_steps) or activity, _describe_error_trend(health))
-        )
-    )
+    activity = f"{current_step.name}." if current_step else "Starting the next step."
+    progress = _describe_rollout(rollback, current_step, traffic_steps) or activity
+    return " ".join(filter(None, (progress, _describe_error_trend(health))))
 
 
 def _describe_error_rate(health: ChartData) -> str:
     """Describe the service's current error rate, since completed steps do not prove that it is healthy."""
     if health.readings.error_percent is None or health.readings.stale:
-        return "Whether requests succeed is not measured: look for yourself."
-    rate_text = f"{health.readings.error_percent:.3g} % of requests fail now (limit {health.limit:g} %)."
-    return f"But {rate_text}" if health.is_failing else rate_text
+        return "No current error rate data. Verify the service manually."
+    rate_text = f"{health.readings.error_percent:.3g}% (threshold {health.limit:g}%)."
+    return f"However, the error rate is still {rate_text}" if health.is_failing else f"The error rate is {rate_text}"
 
 
 def _is_progressing(step: Step) -> bool:
@@ -340,15 +337,13 @@ def _describe_rollout(rollback: Rollback, current_step: Step | None, traffic_ste
     verified, total = count_verified(current_step)
     if current_step not in traffic_steps or not verified:
         return ""
-    return f"{verified} of {total} places already serve {rollback.target.version}."
+    return f"{verified} of {total} endpoints are serving {rollback.target.version}."
 
 
 def _describe_error_trend(health: ChartData) -> str:
     """Report falling errors once the rate is at most half its peak. Smaller changes may be noise."""
-    current_percent, peak_percent = (
-        health.readings.error_percent,
-        max((percent or 0.0 for _, percent in health.points), default=0.0),
-    )
+    current_percent = health.readings.error_percent
+    peak_percent = max((percent or 0.0 for _, percent in health.points), default=0.0)
     if (
         current_percent is None
         or health.readings.stale
@@ -357,8 +352,8 @@ def _describe_error_trend(health: ChartData) -> str:
     ):
         return ""
     if current_percent <= health.limit:
-        return f"Errors are below the limit again: {current_percent:.1f} %, from {peak_percent:.1f} %."
-    return f"Errors are falling: {current_percent:.1f} %, from {peak_percent:.1f} %."
+        return f"The error rate is back below the threshold: {current_percent:.1f}%, down from {peak_percent:.1f}%."
+    return f"The error rate is falling: {current_percent:.1f}%, down from {peak_percent:.1f}%."
 
 
 def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:

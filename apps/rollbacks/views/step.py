@@ -137,15 +137,15 @@ def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, Any]:
 
 def _get_title(rollback: Rollback, step: Step) -> str:
     if awaits_resume(rollback, step):
-        return f"Step {step.position} could not be undone" if is_next_to_undo(rollback, step) else "The run has stopped"
+        return f"Step {step.position} could not be undone" if is_next_to_undo(rollback, step) else "Run stopped"
     if step.kind == "human":
         return step.name
     if results.is_approval_denied(step):
         return f"Step {step.position} was not approved"
     if step.state == "unknown" and not any(attempt.sent_at for attempt in step.attempts.all()):
-        return f"Step {step.position} waits for a decision"
+        return f"Step {step.position} needs a decision"
     return {
-        "unknown": f"We do not know whether step {step.position} worked",
+        "unknown": f"Outcome of step {step.position} is unknown",
         "failed": f"Step {step.position} failed",
     }.get(step.state, step.name)
 
@@ -161,5 +161,5 @@ def _get_summary(rollback: Rollback, step: Step) -> str:
 def _get_step(rollback: Rollback, position: int) -> Step:
     step = rollback.steps.prefetch_related("attempts").filter(position=position).first()
     if step is None:
-        raise NotFoundError("There is no such step.")
+        raise NotFoundError("Step not found.")
     return step

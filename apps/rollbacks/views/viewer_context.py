@@ -35,9 +35,9 @@ from apps.rollbacks.views.run_page import build_shared_context, with_page_relati
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import NotFoundError
 
-NOTHING_SENT_MESSAGE = "Nothing has been sent, so nothing changes."
-APPROVAL_EXPIRED_MESSAGE = "The approval expired during the pause. Nothing was sent."
-RESUME_APPROVAL_MESSAGE = "After this long pause, one more person must approve before it continues."
+NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."
+APPROVAL_EXPIRED_MESSAGE = "The approval expired while the run was paused. No requests were sent."
+RESUME_APPROVAL_MESSAGE = "After a long pause, one more user must approve before the run resumes."
 
 
 def build_ballot(rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument) -> dict[str, Any]:
@@ -77,7 +77,10 @@ def build_ballot(rollback: Rollback, request: Request, card: Mapping[str, Any], 
 def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
     """Describe the vote count and the outstanding approvers, for a viewer who has already approved."""
     pending_approvers = [f"{row['name']} ({row['role']})" for row in card["rows"] if row["state"] == "waiting"]
-    return f"You approved. {card['agreed']} of {card['needed']}; still missing: {join_names(pending_approvers, 'and')}."
+    return (
+        f"You approved. {card['agreed']} of {card['needed']} approvals; waiting for "
+        f"{join_names(pending_approvers, 'and')}."
+    )
 
 
 def get_available_actions(
@@ -90,18 +93,18 @@ def get_available_actions(
     cancel_permission = permissions.can_cancel(rollback)
     approval_expired = rollback.pause_requested and paused_runs.is_approval_expired(rollback, database_now())
     awaits_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
+    if approval_expired:
+        resume_notice = APPROVAL_EXPIRED_MESSAGE
+    else:
+        resume_notice = RESUME_APPROVAL_MESSAGE if awaits_approval else ""
     return {
         "pause": bool(permissions.can_pause(rollback)),
         "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
         "replan": approval_expired and bool(permissions.may_propose(person, rollback)),
-        "resume_notice": APPROVAL_EXPIRED_MESSAGE
-        if approval_expired
-        else RESUME_APPROVAL_MESSAGE
-        if awaits_approval
-        else "",
+        "resume_notice": resume_notice,
         "cancel": bool(cancel_permission),
         "denial_reason": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
-        "cancel_summary": f"Cancel now: {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        "cancel_summary": f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
         if cancel_permission and rollback.state in ACTIVE_STATES
         else "",
     }
@@ -123,34 +126,35 @@ def build_cancel_dialog(
     ]
     return {
         "url": reverse("rollbacks:create_cancellation", args=[rollback.pk]),
-        "title": "Withdraw the request?" if awaiting_approval else "Cancel the rollback?",
+        "title": "Withdraw this request?" if awaiting_approval else "Cancel this rollback?",
         "lead": NOTHING_SENT_MESSAGE
         if awaiting_approval
-        else f"Nothing new is sent.{_format_uninterruptible_steps(steps)} So it would stand:",
+        else f"No new requests will be sent.{_format_uninterruptible_steps(steps)} Result after cancelling:",
         "points": [] if awaiting_approval else points,
-        "keep": "Keep it" if awaiting_approval else "Keep it running",
+        "keep": "Keep request" if awaiting_approval else "Keep running",
     }
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
+    """Return a label for what would happen to the step if the run were cancelled now."""
     position = step["position"]
     if step.get("turns_off"):
-        return "Still done"
+        return "Will still run"
     if step.get("ends"):
-        return "Is ended"
+        return "Will be aborted"
     if any(request.position == position for request in summary.in_flight) or (
         step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
     ):
-        return "Finishes first"
+        return "Will finish first"
     positions_by_label = {
-        "Stays": summary.applied,
-        "Partly done": summary.partly,
+        "Remains applied": summary.applied,
+        "Partially completed": summary.partly,
         "Skipped": summary.skipped,
-        "Undo not seen": summary.undo_unseen,
+        "Undo not verified": summary.undo_unseen,
         "Undone": summary.put_back,
-        "Will not be done": summary.not_applied,
+        "Will not run": summary.not_applied,
     }
-    return next((label for label, positions in positions_by_label.items() if position in positions), "Unclear")
+    return next((label for label, positions in positions_by_label.items() if position in positions), "Outcome unknown")
 
 
 def get_rollback_or_404(request: Request, pk: UUID) -> Rollback:
@@ -169,7 +173,7 @@ def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollb
     try:
         rollback = queryset.get(pk=pk)
     except Rollback.DoesNotExist:
-        raise NotFoundError("There is no such thing here.") from None
+        raise NotFoundError("Not found.") from None
     may(request.person, SEE_INTERNAL, rollback).raise_if_denied()
     return rollback
 
