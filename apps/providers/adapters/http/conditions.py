@@ -21,21 +21,21 @@ def validate_condition(
 ) -> str:
     """Return an error message if the condition is malformed, or "". `extra_keys` are also allowed."""
     if not isinstance(condition, Mapping):
-        return f"“{name}” must be an object with {', '.join((*extra_keys, *CONDITION_KEYS))}."
+        return f"“{name}” must be an object. Allowed keys: {', '.join((*extra_keys, *CONDITION_KEYS))}."
     if unknown_keys := [str(key) for key in condition if key not in (*extra_keys, *CONDITION_KEYS)]:
         return (
-            f"“{name}” has no member “{sanitise_text(unknown_keys[0])}”; "
-            f"it may have {', '.join((*extra_keys, *CONDITION_KEYS))}."
+            f"Unknown key “{sanitise_text(unknown_keys[0])}” in “{name}”. Allowed keys: "
+            f"{', '.join((*extra_keys, *CONDITION_KEYS))}."
         )
     criteria = {key: condition[key] for key in CONDITION_KEYS if condition.get(key) is not None}
     if require_any and not criteria:
-        return f"“{name}” must say what the answer is like: {', '.join(CONDITION_KEYS)}."
+        return f"“{name}” must include at least one of: {', '.join(CONDITION_KEYS)}."
     if "status" in criteria and not all(_is_valid_status(status) for status in get_expected_statuses(criteria)):
-        return f"“{name}.status” must be a status from 200 to 499, or a list of them."
+        return f"“{name}.status” must be a status code from 200 to 499, or a list of status codes."
     if "contains" in criteria and not (isinstance(criteria["contains"], str) and criteria["contains"]):
-        return f"“{name}.contains” must be a text."
+        return f"“{name}.contains” must be a non-empty string."
     if "json" in criteria and not criteria["json"] and isinstance(criteria["json"], Mapping | list):
-        return f"“{name}.json” is empty, so everything would fit it."
+        return f"“{name}.json” must not be empty."
     return ""
 
 
@@ -52,13 +52,15 @@ def evaluate(response: Response, condition: Mapping[str, Any]) -> list[Reading]:
     status_matches = response.status in expected if expected else response.ok
     readings = [
         _build_reading(
-            status_matches, f"answered {response.status}", f"answered {response.status}, wanted {expected_text}"
+            status_matches, f"returned {response.status}", f"returned {response.status} (expected {expected_text})"
         )
     ]
     if substring := condition.get("contains"):
         quoted_text = f"“{sanitise_text(substring)}”"
         readings.append(
-            _build_reading(_body_contains(response, substring), f"says {quoted_text}", f"does not say {quoted_text}")
+            _build_reading(
+                _body_contains(response, substring), f"contains {quoted_text}", f"does not contain {quoted_text}"
+            )
         )
     if condition.get("json") is not None:
         readings.append(_evaluate_json(response, condition["json"]))
@@ -107,13 +109,15 @@ def _extract_leaves(actual: Any, expected: Any, path: str) -> dict[str, Any]:
         return {path or "/": _compact_value(actual)}
     if not isinstance(actual, Mapping):
         raise ProviderError(
-            f"The answer has no object at “{sanitise_text(path or '/')}”, so it does not tell the state."
+            f"Could not determine the state: the response has no object at “{sanitise_text(path or '/')}”."
         )
     leaves: dict[str, Any] = {}
     for name, expected_value in expected.items():
         child_path = f"{path}/{name}"
         if name not in actual and expected_value is not None:
-            raise ProviderError(f"The answer has no “{sanitise_text(child_path)}”, so it does not tell the state.")
+            raise ProviderError(
+                f"Could not determine the state: the response has no “{sanitise_text(child_path)}” field."
+            )
         leaves.update(_extract_leaves(actual.get(name), expected_value, child_path))
     return leaves
 
@@ -131,8 +135,10 @@ def _evaluate_json(response: Response, expected: Any) -> Reading:
     try:
         actual = response.json()
     except ProviderError:
-        return "failed", "did not answer with JSON"
-    return _build_reading(json_contains(actual, expected), f"has {expected_text}", f"does not have {expected_text}")
+        return "failed", "did not return JSON"
+    return _build_reading(
+        json_contains(actual, expected), f"matches {expected_text}", f"does not match {expected_text}"
+    )
 
 
 def _body_contains(response: Response, text: str) -> bool:

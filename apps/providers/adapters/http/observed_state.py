@@ -35,6 +35,6 @@ def read_state(access: ConnectionConfig, condition: Mapping[str, Any]) -> Observ
         for name, value in conditions.extract_facts(response, condition).items()
     }
     if conditions.is_met(response, condition):
-        return Observation(ObservedState.DESIRED, f"{condition['path']} is as declared.", facts, facts)
+        return Observation(ObservedState.DESIRED, f"{condition['path']} matches the expected state.", facts, facts)
     failures = redact(conditions.describe_failures(response, condition), secrets)
     return Observation(ObservedState.OTHER, f"{condition['path']} {failures}.", facts, facts)

@@ -24,18 +24,16 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         response = API.read(access, "/")
     except ProviderError as error:
         return [Finding("error", str(error), "address")]
-    findings = [Finding("ok", f"The address answers ({response.status}).", "address")]
+    findings = [Finding("ok", f"The URL is reachable (HTTP {response.status}).", "address")]
     if response.status in (401, 403):
-        message = f"The address answered {response.status}: look whether the headers are right."
+        message = f"The URL returned {response.status}. Check the headers."
         findings = [Finding("warning", message, "rights")]
     if response.status >= 500:
-        message = f"{response.name} answered {response.status}: it is there, and has a problem now."
+        message = f"{response.name} is reachable but returned server error {response.status}."
         findings = [Finding("warning", message, "address")]
     base_url = access.base_url.lower()
     if base_url.startswith("http://") and access.credentials.get("headers"):
-        message = (
-            "The address begins with http://, so the secret headers travel unencrypted. Use https:// where you can."
-        )
+        message = "The URL uses http://, so secret headers are sent unencrypted. Use https:// if possible."
         findings.append(Finding("warning", message, "encryption"))
     return findings
 
@@ -78,12 +76,12 @@ def _check_latency(response: Response, within_ms: float | None) -> Reading:
     duration_text = f"took {response.seconds * 1000:.0f} ms"
     if within_ms is None or response.seconds * 1000 <= within_ms:
         return "done", duration_text
-    return "failed", f"{duration_text}, wanted at most {within_ms:g} ms"
+    return "failed", f"{duration_text} (maximum {within_ms:g} ms)"
 
 
 def _check_header(response: Response, name: str, expected: str) -> Reading:
     actual = response.headers.get(name.lower())
     if actual is not None and (not expected or actual == expected):
         return "done", f"{name}: {sanitise_text(actual)}"
-    actual_text = "is absent" if actual is None else f"is “{sanitise_text(actual)}”"
-    return "failed", f"{name} {actual_text}, wanted {f'“{sanitise_text(expected)}”' if expected else 'any'}"
+    actual_text = "is missing" if actual is None else f"is “{sanitise_text(actual)}”"
+    return "failed", f"{name} {actual_text}, expected {f'“{sanitise_text(expected)}”' if expected else 'any value'}"

@@ -37,15 +37,15 @@ from rollback_portal.sdk.outcomes import (
     classify_error_response,
 )
 
-PATH_PARAMETER = Parameter("path", "Path", help="Begins with “/”; joined to the connection's address.")
+PATH_PARAMETER = Parameter("path", "Path", help="Must start with “/”. Appended to the connection's base URL.")
 BODY_PARAMETER = Parameter("json", "JSON body", kind="json", required=False)
 SUCCESS_HELP = (
-    "What the answer must be like: {status: 200 or [200, 204], json: members it must have, contains: a text}. "
-    "Without it every 2xx is success."
+    "The expected response: {status: 200 or [200, 204], json: required fields, contains: required text}. "
+    "Defaults to any 2xx status."
 )
 OBSERVED_HELP = (
-    "Where the state is read with GET, and what it is like when it is set: "
-    "{path, json: members it must have, contains: a text, status}."
+    "The path to read with GET and the expected response after the change: {path, json: required fields, "
+    "contains: required text, status}."
 )
 REQUEST_ACTION = Action(
     name="request",
@@ -53,7 +53,7 @@ REQUEST_ACTION = Action(
     parameters=(Parameter("method", "Method", help=", ".join(METHODS)), PATH_PARAMETER, BODY_PARAMETER),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="The portal does not know what the request changes; undo it where it was changed.",
+    undo="The portal cannot undo this request. Revert the change in the target system.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=0,
@@ -63,41 +63,45 @@ REQUEST_ACTION = Action(
 SEND_ACTION = replace(
     REQUEST_ACTION,
     name="send",
-    title="Send an HTTP request and judge its answer",
+    title="Send an HTTP request and validate the response",
     parameters=(
         Parameter("method", "Method", kind="choice", choices=METHODS),
         PATH_PARAMETER,
         BODY_PARAMETER,
-        Parameter("success", "Success", kind="json", help=SUCCESS_HELP),
+        Parameter("success", "Success condition", kind="json", help=SUCCESS_HELP),
     ),
 )
 SET_ACTION = Action(
     name="set",
-    title="Set a state by HTTP and look at it",
+    title="Set and verify a state over HTTP",
     parameters=(
         Parameter("method", "Method", kind="choice", choices=WRITE_METHODS),
         PATH_PARAMETER,
         BODY_PARAMETER,
-        Parameter("success", "Success", kind="json", required=False, help=SUCCESS_HELP),
-        Parameter("observed", "Observed", kind="json", help=OBSERVED_HELP),
+        Parameter("success", "Success condition", kind="json", required=False, help=SUCCESS_HELP),
+        Parameter("observed", "Expected state", kind="json", help=OBSERVED_HELP),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Send the request that sets the earlier state; the plan shows what was observed before.",
+    undo="Send a request that restores the previous state, which is shown in the plan.",
     usual_seconds=2,
     gives_up_seconds=60,
     changes_release=True,
 )
 ENDPOINT_CHECK = Check(
     name="check",
-    title="Ask an endpoint",
+    title="Check an endpoint",
     parameters=(
         PATH_PARAMETER,
-        Parameter("status", "Status", kind="number", required=False, help="Every 2xx when empty."),
-        Parameter("contains", "The body says", required=False),
-        Parameter("header", "Header", kind="json", required=False, help="“Name: value”, or an object of several."),
-        Parameter("json", "The body has", kind="json", required=False, help="Members that the answer must have."),
-        Parameter("within_ms", "Within milliseconds", kind="number", required=False, help="The slowest answer."),
+        Parameter("status", "Status", kind="number", required=False, help="Defaults to any 2xx status."),
+        Parameter("contains", "Body contains", required=False),
+        Parameter(
+            "header", "Header", kind="json", required=False, help="“Name: value”, or an object for multiple headers."
+        ),
+        Parameter("json", "Expected JSON", kind="json", required=False, help="Fields that the response must include."),
+        Parameter(
+            "within_ms", "Max latency (ms)", kind="number", required=False, help="Slower responses fail the check."
+        ),
     ),
 )
 
@@ -134,7 +138,7 @@ class HttpRequest(Provider):
             return errors
         params = call.parameters
         if params["method"] not in METHODS:
-            return (f"“{params['method']}” is not one of {', '.join(METHODS)}.",)
+            return (f"Invalid method “{params['method']}”: expected one of {', '.join(METHODS)}.",)
         messages = [validate_path(params["path"])]
         if params.get("success") is not None:
             messages.append(conditions.validate_condition(params["success"], "success", require_any=True))
@@ -163,7 +167,7 @@ class HttpRequest(Provider):
         if call.action == SET_ACTION.name:
             return observed_state.read_state(access, call.parameters["observed"])
         return Observation(
-            ObservedState.UNREADABLE, "What this request changes cannot be read; look where it is changed."
+            ObservedState.UNREADABLE, "The portal cannot observe this request's effect. Check the target system."
         )
 
     @always_returns_outcome
@@ -173,27 +177,27 @@ class HttpRequest(Provider):
         success_condition = call.parameters.get("success") or {}
         response = API.mutate(access, attempt, method, path, body=call.parameters.get("json"))
         if conditions.is_met(response, success_condition):
-            message = f"{response.name} answered {response.status} to {method} {path}."
+            message = f"{response.name} returned {response.status} for {method} {path}."
             return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
         if response.ok:
             failures = conditions.describe_failures(response, success_condition)
             message = (
-                f"{response.name} did not answer {method} {path} with the declared success: it {failures}. "
+                f"{response.name} did not meet the success condition: {method} {path} {failures}. "
                 f"{UNKNOWN_EFFECT_MESSAGE}"
             )
             return ambiguous_outcome(message, response)
-        return classify_error_response(response, f"answer {method} {path}", API.extract_error_text(access, response))
+        return classify_error_response(response, f"process {method} {path}", API.extract_error_text(access, response))
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify the declared state for `set`. For the other actions, the successful response is the only evidence."""
         if call.action == SET_ACTION.name:
             return super().verify(access, call, attempt)
         message = (
-            f"{API.get_display_name(access)} answered with success. What it changed cannot be read; "
-            "a check step can prove it."
+            f"{API.get_display_name(access)} returned a successful response. The portal cannot observe the "
+            "effect; use a check step to verify it."
         )
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Warn that the request's effect is not reverted."""
-        return ("Whatever the request changes stays changed.",)
+        return ("The portal does not undo changes made by the request.",)

@@ -14,7 +14,7 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 CLOSED_STATUSES = ("completed", "failed")
-NONE_OPEN_MESSAGE = "No approval request for it is open in LaunchDarkly yet."
+NONE_OPEN_MESSAGE = "No matching approval request is open in LaunchDarkly."
 
 
 def is_approval_required(response: Response, error_text: str) -> bool:
@@ -37,7 +37,7 @@ def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: st
             access, attempt, "POST", f"{_get_flag_environment_path(access, flag)}/approval-requests", body=body
         )
         if response.status == 201:
-            return f"The portal has asked for it there: {_describe_request(response.json())}"
+            return f"The portal requested approval in LaunchDarkly. {_describe_request(response.json())}"
     except ProviderError:
         pass  # best effort: the original rejection is still reported
     return status_text
@@ -71,10 +71,10 @@ def _has_instruction(request: Any, instruction_kind: str) -> bool:
 
 
 def _describe_request(request: Any) -> str:
-    description = sanitise_text(dig(request, "description")) or "without a description"
+    description = sanitise_text(dig(request, "description")) or "(no description)"
     review_status = dig(request, "reviewStatus")
     if review_status == "approved":
-        return f"The approval request “{description}” is approved there and waits to be applied."
+        return f"Approval request “{description}” is approved in LaunchDarkly but not yet applied."
     if review_status == "declined":
-        return f"The approval request “{description}” was declined there."
-    return f"The approval request “{description}” waits there for a review."
+        return f"Approval request “{description}” was declined in LaunchDarkly."
+    return f"Approval request “{description}” is pending review in LaunchDarkly."

@@ -50,5 +50,5 @@ def fetch_flag(access: ConnectionConfig, flag: str) -> Any:
     """Fetch a flag with its settings in the connection's environment. Raises ProviderError."""
     response = API.read(access, get_flag_path(access, flag), {"env": get_environment_key(access)})
     if not response.ok:
-        raise API.build_read_error(access, response, f"The flag {flag}")
+        raise API.build_read_error(access, response, f"Flag {flag}")
     return response.json()

@@ -31,28 +31,28 @@ def build_failure(
 ) -> Outcome:
     """Return the outcome of a flag change that LaunchDarkly did not confirm.
 
-    `operation` completes “asked to …” and `result_phrase` completes “have it …”. `describe_approval` is called only if
-    an approval is required, and describes the approval request.
+    `operation` is a verb phrase ("turn X off") and `result_phrase` its participle ("turned off"). `describe_approval`
+    is called only if an approval is required, and describes the approval request.
     """
     error_text = API.extract_error_text(access, response)
-    detail = f" It says: “{error_text}”." if error_text else ""
+    detail = f" Error: “{error_text}”." if error_text else ""
     if approvals.is_approval_required(response, error_text):
         environment = access.settings.get("environment_key")
         return rejected_outcome(
-            f"LaunchDarkly wants an approval for changes in {environment}.{detail} {flag} was not changed; "
-            "trying again "
-            f"cannot help. {describe_approval()} Have it {result_phrase} there, then adopt this step.",
+            f"LaunchDarkly requires approval for changes in {environment}.{detail} {flag} was not changed, "
+            f"and retrying will not help. {describe_approval()} Once the flag is {result_phrase} in "
+            "LaunchDarkly, mark this step as done.",
             needs_operator=True,
             response=response,
         )
     if response.status == 409:
         # Documented as atomic and safe to retry.
-        message = f"Somebody changed {flag} at the same moment (409).{detail} It was not {result_phrase}."
+        message = f"{flag} was not {result_phrase} because of a concurrent change (409).{detail}"
         return retry_later_outcome(message, response, RETRY_AFTER_CONFLICT_SECONDS)
     if response.status == 404:
         return rejected_outcome(
-            f"LaunchDarkly knows no flag {flag} in this project, or the token may not see it.{detail} "
-            f"{flag} was not changed. Correct the list of flags.",
+            f"Flag {flag} not found in this LaunchDarkly project, or the token cannot access it.{detail} "
+            f"{flag} was not changed. Check the flag keys.",
             response=response,
         )
     # Earlier flags of this step may have been switched, so the message names only this one.
@@ -63,9 +63,11 @@ def build_toggle_outcome(response: Response, flag: str, environment: str, turn_o
     """Return the outcome of a 2xx response to a toggle: unknown unless the body is consistent with it."""
     body = response.json()
     if dig(body, "key") != flag:
-        return ambiguous_outcome(f"LaunchDarkly answered {response.status}, but not with the flag {flag}.", response)
+        return ambiguous_outcome(
+            f"LaunchDarkly returned {response.status}, but the response did not include flag {flag}.", response
+        )
     if dig(body, "environments", environment, "on") not in (turn_on, None):
-        return ambiguous_outcome(f"LaunchDarkly answered {response.status}, but shows {flag} unchanged.", response)
+        return ambiguous_outcome(f"LaunchDarkly returned {response.status} but reports {flag} as unchanged.", response)
     return Outcome(
         OutcomeKind.SUCCEEDED,
         f"LaunchDarkly turned {flag} {'on' if turn_on else 'off'} in {environment}.",

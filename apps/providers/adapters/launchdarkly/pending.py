@@ -41,12 +41,12 @@ def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -
     for change in (dig(response.json(), "items") or []) if response.ok else []:
         kinds = [dig(instruction, "kind") for instruction in dig(change, "instructions") or []]
         scheduled_states = [STATE_BY_INSTRUCTION[kind] for kind in kinds if kind in STATE_BY_INSTRUCTION]
-        effect = f"turns it {'on' if scheduled_states[-1] else 'off'}" if scheduled_states else "changes it"
+        effect = f"turn {'on' if scheduled_states[-1] else 'off'}" if scheduled_states else "update"
         if not scheduled_states or scheduled_states[-1] is not turn_on:
             warnings.append(
-                f"A change of {flag} is scheduled at LaunchDarkly: "
-                f"it {effect}{format_time_suffix(dig(change, 'executionDate'))}. "
-                "This step does not cancel it."
+                f"A scheduled change in LaunchDarkly will {effect} "
+                f"{flag}{format_time_suffix(dig(change, 'executionDate'))}. This step does not cancel the "
+                "scheduled change."
             )
     return warnings
 
@@ -56,4 +56,4 @@ def _get_prerequisite_warnings(access: ConnectionConfig, flag: str) -> list[str]
     prerequisites: list[Any] = dig(fetch_flag(access, flag), "environments", environment, "prerequisites") or []
     keys = [str(dig(prerequisite, "key")) for prerequisite in prerequisites]
     disabled_keys = [key for key in keys if dig(fetch_flag(access, key), "environments", environment, "on") is False]
-    return [f"{flag} serves its off variation as long as its prerequisite {key} is off." for key in disabled_keys]
+    return [f"{flag} serves its off variation while its prerequisite {key} is off." for key in disabled_keys]

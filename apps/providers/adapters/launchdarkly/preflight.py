@@ -11,8 +11,7 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
 UNKNOWN_PERMISSIONS_MESSAGE = (
-    "LaunchDarkly tells only when it is used whether the token may switch flags; "
-    "it needs “updateOn” in this environment."
+    "The token's permission to toggle flags cannot be checked in advance. It requires “updateOn” in this environment."
 )
 WRITER_ROLES = ("writer", "admin", "owner")
 
@@ -20,7 +19,7 @@ WRITER_ROLES = ("writer", "admin", "owner")
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Errors are returned as findings, not raised."""
     if str(access.credentials.get("token", "")).startswith(("sdk-", "mob-")):
-        message = "This is an SDK or mobile key; the REST API needs a personal or service token (api-…)."
+        message = "SDK and mobile keys are not supported. Use a personal or service access token (api-…)."
         return [Finding("error", message, "token")]
     try:
         return _check_environment(access)
@@ -32,10 +31,10 @@ def _check_environment(access: ConnectionConfig) -> list[Finding]:
     project, environment = get_project_key(access), get_environment_key(access)
     response = API.read(access, f"/api/v2/projects/{project}/environments/{environment}")
     if response.ok:
-        findings = [Finding("ok", f"Signed in; the environment {project}/{environment} is there.", "environment")]
+        findings = [Finding("ok", f"Authenticated. Found environment {project}/{environment}.", "environment")]
         return [*findings, *_check_approval_settings(response.json()), _check_permissions(access)]
     if response.status != 404:
-        raise API.build_read_error(access, response, f"The environment {environment}")
+        raise API.build_read_error(access, response, f"Environment {environment}")
     return _check_via_flag_list(access, project, environment)
 
 
@@ -44,16 +43,16 @@ def _check_via_flag_list(access: ConnectionConfig, project: str, environment: st
     query: dict[str, str | int | None] = {"env": environment, "filter": f"filterEnv:{environment}", "limit": 1}
     response: Response = API.read(access, f"/api/v2/flags/{project}", query)
     if response.ok:
-        findings = [Finding("ok", f"Signed in; the project {project} is there.", "project")]
+        findings = [Finding("ok", f"Authenticated. Found project {project}.", "project")]
         environments = dig(response.json(), "items", 0, "environments")
         if isinstance(environments, dict) and environment in environments:
             return [*findings, _check_permissions(access)]
         level = "error" if environments else "warning"
-        message = f"LaunchDarkly shows no environment {environment} in it: look whether the key is right."
+        message = f"Environment {environment} not found in the project. Check the environment key."
         return [*findings, Finding(level, message, "environment")]
     if response.status != 404:
-        raise API.build_read_error(access, response, f"The project {project}")
-    message = f"LaunchDarkly shows this token no environment {environment} in a project {project}."
+        raise API.build_read_error(access, response, f"Project {project}")
+    message = f"Environment {environment} not found in project {project}, or the token cannot access it."
     return [Finding("error", message, "environment")]
 
 
@@ -62,7 +61,7 @@ def _check_permissions(access: ConnectionConfig) -> Finding:
     try:
         identity_response = API.read(access, "/api/v2/caller-identity")
         token_id = quote_path_segment(
-            dig(identity_response.json(), "tokenId") if identity_response.ok else "", "a token id", MAX_KEY_LENGTH
+            dig(identity_response.json(), "tokenId") if identity_response.ok else "", "a token ID", MAX_KEY_LENGTH
         )
         response = API.read(access, f"/api/v2/tokens/{token_id}")
         token = response.json() if response.ok else {}
@@ -70,10 +69,10 @@ def _check_permissions(access: ConnectionConfig) -> Finding:
         return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")  # reading the token needs a separate permission
     role = dig(token, "role")
     if role == "reader" and not dig(token, "customRoleIds"):
-        message = "The token may only read (role “reader”). Give it a role that allows “updateOn” in this environment."
+        message = "The token is read-only (role “reader”). Assign a role that allows “updateOn” in this environment."
         return Finding("error", message, "rights")
     if role in WRITER_ROLES and not dig(token, "inlineRole") and not dig(token, "customRoleIds"):
-        return Finding("ok", f"The token may switch flags (role “{role}”).", "rights")
+        return Finding("ok", f"The token can toggle flags (role “{role}”).", "rights")
     return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")
 
 
@@ -81,11 +80,11 @@ def _check_approval_settings(environment_data: Any) -> list[Finding]:
     settings = dig(environment_data, "approvalSettings")
     if dig(settings, "required"):
         message = (
-            "Changes in this environment need an approval in LaunchDarkly, so the portal cannot make them. "
-            "Let the token's role bypass approvals, or plan to switch them by hand."
+            "This environment requires approval in LaunchDarkly, so the portal cannot change its flags. "
+            "Allow the token's role to bypass approvals, or toggle flags manually."
         )
         return [Finding("warning", message, "approvals")]
     if tags := dig(settings, "requiredApprovalTags"):
-        message = f"Flags with these tags need an approval in LaunchDarkly: {', '.join(map(str, tags))}."
+        message = f"Flags with these tags require approval in LaunchDarkly: {', '.join(map(str, tags))}."
         return [Finding("warning", message, "approvals")]
     return []

@@ -53,11 +53,11 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 FLAGS_OFF = Action(
     name="flags_off",
-    title="Turn feature flags off",
-    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys; an empty list changes nothing."),),
+    title="Turn off feature flags",
+    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys. An empty list makes no changes."),),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Turn the same flags on again.",
+    undo="Turn the same flags back on.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=1,
@@ -68,14 +68,14 @@ FLAGS_OFF = Action(
 FLAGS_ON = replace(
     FLAGS_OFF,
     name="flags_on",
-    title="Turn feature flags on",
+    title="Turn on feature flags",
     risk=Risk.DISRUPTIVE,
-    undo="Turn the same flags off again.",
+    undo="Turn the same flags back off.",
     inverse="flags_off",
 )
 FLAG_STATE = Check(
     name="flag_state",
-    title="Flags are on or off",
+    title="Check flag states",
     parameters=(
         Parameter("flags", "Flags", kind="list", help="Flag keys."),
         Parameter("state", "State", kind="choice", choices=("off", "on")),
@@ -94,7 +94,11 @@ class LaunchDarkly(Provider):
         Field("environment_key", "Environment key", placeholder="production"),
     )
     credentials = (
-        Field("token", "Access token", help="A service token (api-…) that may update flags; no SDK key."),
+        Field(
+            "token",
+            "Access token",
+            help="A service token (api-…) with permission to update flags. SDK keys are not supported.",
+        ),
         WEBHOOK_SECRET,
     )
     hook = WebhookScheme("X-LD-Signature", "sha256", identity=("_id",), event=("kind",))
@@ -112,9 +116,7 @@ class LaunchDarkly(Provider):
         """Add validation of flag keys, and require at least one."""
         if errors := super().check_problems(call):
             return errors
-        return (
-            _validate_flag_keys(call) if _get_flag_keys(call) else ("“flags” is empty, so there is nothing to prove.",)
-        )
+        return _validate_flag_keys(call) if _get_flag_keys(call) else ("“flags” must contain at least one flag.",)
 
     def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """List the environments that the token can access. Raises ProviderError."""
@@ -151,11 +153,11 @@ class LaunchDarkly(Provider):
             flag_data = fetch_flag(access, flag)
             states[flag] = dig(flag_data, "environments", environment, "on")
             if not isinstance(states[flag], bool):
-                message = f"LaunchDarkly does not tell the state of {flag} in the environment {environment}."
+                message = f"LaunchDarkly did not return the state of {flag} in {environment}."
                 return Observation(ObservedState.UNREADABLE, message)
             readings[flag] = outcomes.describe_flag_state(flag_data, environment)
         if not states:
-            return Observation(ObservedState.DESIRED, "No flags are named, so there is nothing to change.")
+            return Observation(ObservedState.DESIRED, "No flags specified. Nothing to change.")
         observed_state = (
             ObservedState.DESIRED if all(is_on is turn_on for is_on in states.values()) else ObservedState.OTHER
         )
@@ -169,12 +171,10 @@ class LaunchDarkly(Provider):
             return targeting.apply(access, call, attempt)
         flags = _get_flag_keys(call)
         if not flags:
-            message = "No flags are named, so there was nothing to change and nothing was sent."
+            message = "No flags specified. Nothing was sent."
             return Outcome(OutcomeKind.SUCCEEDED, message)
         if len(flags) > 1:
-            return rejected_outcome(
-                "Several flags were asked for in one request. Nothing was sent.", needs_operator=True
-            )
+            return rejected_outcome("Only one flag can be changed per request. Nothing was sent.", needs_operator=True)
         environment, turn_on = access.settings.get("environment_key", ""), _is_turning_on(call)
         instruction_kind, state_name = ("turnFlagOn", "on") if turn_on else ("turnFlagOff", "off")
         body: dict[str, Any] = {
@@ -203,10 +203,11 @@ class LaunchDarkly(Provider):
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Return warnings about the limits and side effects of a flag change."""
         return (
-            "Applications keep a flag's last value until LaunchDarkly has streamed the new one to them.",
-            "A flag that is off serves its off variation, which need not be “false”.",
-            "Flags that have a switched flag as their prerequisite change what they serve with it.",
-            "Scheduled changes and approval requests at LaunchDarkly stay; those that no longer fit fail there.",
+            "Applications keep using a flag's previous value until they receive the update from LaunchDarkly.",
+            "A flag that is off serves its off variation, which may not be “false”.",
+            "Flags that have a toggled flag as a prerequisite are also affected.",
+            "Scheduled changes and approval requests remain in LaunchDarkly. Any that conflict with this "
+            "change will fail.",
         )
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:

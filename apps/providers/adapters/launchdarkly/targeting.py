@@ -44,20 +44,20 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outco
 
 RESTORE_TARGETING = Action(
     name="restore_targeting",
-    title="Put a flag's targeting back",
+    title="Restore a flag's targeting",
     parameters=(
-        Parameter("flag", "Flag", help="Its key."),
+        Parameter("flag", "Flag", help="The flag key."),
         Parameter(
             "version",
             "Version",
             kind="number",
             required=False,
-            help="Of the flag's settings in this environment. Left empty, it is the one before the newest change.",
+            help="The flag's version in this environment. Defaults to the version before the latest change.",
         ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Put the targeting back that the flag had before this step.",
+    undo="Restore the targeting that the flag had before this step.",
     usual_seconds=3,
     gives_up_seconds=30,
     settle_seconds=1,
@@ -81,22 +81,19 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Resolve the version to restore, by default the latest that differs. Raises ProviderError if there is none."""
     flag, version = call.parameters["flag"], call.parameters.get("version")
     if version is not None:
-        return ResolvedParameters(
-            notes=(
-                (
-                    "ok",
-                    f"{flag} was at version {version:g} until this: {_resolve_target(access, call).change_summary}.",
-                ),
-            )
-        )
+        change_summary = _resolve_target(access, call).change_summary
+        message = f"Version {version:g} of {flag} was current until {change_summary}."
+        return ResolvedParameters(notes=(("ok", message),))
     current = _get_environment_settings(access, fetch_flag(access, flag))
     previous = next(
         (candidate for candidate in iter_versions(access, flag) if _list_changed_fields(current, candidate.settings)),
         None,
     )
     if previous is None:
-        raise ProviderError(f"LaunchDarkly's audit log tells no earlier targeting of {flag} in this environment.")
-    message = f"{flag} goes back to version {previous.version}, to before this: {previous.change_summary}."
+        raise ProviderError(
+            f"No earlier targeting for {flag} in this environment was found in the LaunchDarkly audit log."
+        )
+    message = f"{flag} will be restored to version {previous.version}, from before {previous.change_summary}."
     return ResolvedParameters({"version": previous.version}, (("ok", message),))
 
 
@@ -106,10 +103,11 @@ def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
     current = _get_environment_settings(access, fetch_flag(access, flag))
     identity, changed_fields = {"version": dig(current, "version")}, _list_changed_fields(current, target.settings)
     if not changed_fields:
-        message = f"{flag} is set as it was in version {target.version}."
+        message = f"{flag} matches version {target.version}."
         return Observation(ObservedState.DESIRED, message, identity, as_of=datetime.now(UTC))
     message = (
-        f"{flag} is at version {identity['version']}; {', '.join(changed_fields)} differ from version {target.version}."
+        f"{flag} is at version {identity['version']}. Differences from version {target.version}: "
+        f"{', '.join(changed_fields)}."
     )
     readings = {name: sanitise_text(_strip_generated_ids(current.get(name))) for name in changed_fields}
     return Observation(ObservedState.OTHER, message, identity, readings, datetime.now(UTC))
@@ -120,24 +118,26 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     flag, target, environment = call.parameters["flag"], _resolve_target(access, call), get_environment_key(access)
     current = _get_environment_settings(access, fetch_flag(access, flag))
     if not (changed_fields := _list_changed_fields(current, target.settings)):
-        return Outcome(OutcomeKind.SUCCEEDED, f"{flag} is set as in version {target.version}. Nothing was sent.")
+        return Outcome(OutcomeKind.SUCCEEDED, f"{flag} already matches version {target.version}. Nothing was sent.")
     patch = [
         _build_patch_operation(f"/environments/{environment}/{name}", current.get(name), target.settings.get(name))
         for name in changed_fields
     ]
     body = {"comment": attempt.reason, "patch": patch}
     response = API.mutate(access, attempt, "PATCH", get_flag_path(access, flag), IGNORE_CONFLICTS_QUERY, body=body)
-    operation = f"put {flag} back to version {target.version}"
+    operation = f"restore {flag} to version {target.version}"
     if not response.ok:
         describe_approval = partial(approvals.describe_open_request, access, flag, "")
         return outcomes.build_failure(
-            access, response, flag, operation, f"put back to version {target.version}", describe_approval
+            access, response, flag, operation, f"restored to version {target.version}", describe_approval
         )
     if dig(response.json(), "key") != flag:
         return ambiguous_outcome(
-            f"LaunchDarkly answered {response.status}, but not with the flag {flag}. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"LaunchDarkly returned {response.status}, but the response did not include flag {flag}. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
-    return Outcome(OutcomeKind.SUCCEEDED, f"LaunchDarkly put {flag} back to version {target.version}.", response.status)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Restored {flag} to version {target.version}.", response.status)
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -156,13 +156,13 @@ def iter_versions(access: ConnectionConfig, flag: str) -> Iterator[FlagVersion]:
     response = API.read(access, "/api/v2/auditlog", {"spec": spec, "limit": MAX_AUDIT_ENTRIES})
     entries = dig(response.json(), "items") if response.ok else None
     if not isinstance(entries, list):
-        raise API.build_read_error(access, response, f"The audit log of {flag}")
+        raise API.build_read_error(access, response, f"The audit log for {flag}")
     for entry in entries:
         entry_response = API.read(
-            access, f"/api/v2/auditlog/{quote_path_segment(dig(entry, '_id'), 'an id of the audit log')}"
+            access, f"/api/v2/auditlog/{quote_path_segment(dig(entry, '_id'), 'an audit log entry ID')}"
         )
         if not entry_response.ok:
-            raise API.build_read_error(access, entry_response, f"A change of {flag}")
+            raise API.build_read_error(access, entry_response, f"An audit log entry for {flag}")
         previous = dig(entry_response.json(), "previousVersion")
         settings = dig(previous, "environments", environment) or previous  # whole flag, or one environment's part
         if isinstance(version := dig(settings, "version"), int) and isinstance(dig(settings, "on"), bool):
@@ -173,16 +173,18 @@ def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
     """Return the requested version. Raises ProviderError if the audit log does not contain it."""
     flag, version = call.parameters["flag"], call.parameters.get("version")
     if version is None:
-        raise ProviderError(f"Which version of {flag} is wanted was not settled with the plan. Propose again.")
+        raise ProviderError(
+            f"The plan does not specify which version of {flag} to restore. Propose the rollback again."
+        )
     if target := next((candidate for candidate in iter_versions(access, flag) if candidate.version == version), None):
         return target
-    raise ProviderError(f"LaunchDarkly's audit log does not tell version {version:g} of {flag} in its newest changes.")
+    raise ProviderError(f"Version {version:g} of {flag} not found in recent LaunchDarkly audit log entries.")
 
 
 def _get_environment_settings(access: ConnectionConfig, flag_data: Any) -> Mapping[str, Any]:
     settings = dig(flag_data, "environments", get_environment_key(access))
     if not isinstance(settings, dict):
-        raise ProviderError("LaunchDarkly does not tell how the flag is set in this environment.")
+        raise ProviderError("LaunchDarkly did not return the flag's settings for this environment.")
     return settings
 
 
@@ -220,8 +222,8 @@ def _build_patch_operation(path: str, current: Any, previous: Any) -> dict[str, 
 
 def _describe_change(entry: Any) -> str:
     """Describe an audit log entry: actor, action and time."""
-    actor = dig(entry, "member", "email") or dig(entry, "token", "name") or "somebody"
+    actor = dig(entry, "member", "email") or dig(entry, "token", "name") or "someone"
     return (
         f"{sanitise_text(actor)} "
-        f"{sanitise_text(dig(entry, 'titleVerb') or 'changed it')}{format_time_suffix(dig(entry, 'date'))}"
+        f"{sanitise_text(dig(entry, 'titleVerb') or 'changed the flag')}{format_time_suffix(dig(entry, 'date'))}"
     )

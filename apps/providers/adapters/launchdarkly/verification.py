@@ -16,7 +16,7 @@ def check_flag_state(access: ConnectionConfig, call: ActionCall) -> CheckResult:
         flag_data = fetch_flag(access, flag)
         is_on = dig(flag_data, "environments", environment, "on")
         if not isinstance(is_on, bool):
-            raise ProviderError(f"LaunchDarkly does not tell the state of {flag} in the environment {environment}.")
+            raise ProviderError(f"LaunchDarkly did not return the state of {flag} in {environment}.")
         readings.append(
             (
                 "done" if is_on is expected_on else "failed",
@@ -26,4 +26,4 @@ def check_flag_state(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     mismatches = [text for reading_state, text in readings if reading_state == "failed"]
     if mismatches:
         return CheckResult(False, f"In {environment}: {'; '.join(mismatches)}.", tuple(readings))
-    return CheckResult(True, f"In {environment} every flag is {call.parameters['state']}.", tuple(readings))
+    return CheckResult(True, f"All specified flags are {call.parameters['state']} in {environment}.", tuple(readings))

@@ -18,7 +18,7 @@ def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     branches, branch = _fetch_branches_and_target(access)
     if preserved_branch := progress.find_by_name_suffix(branches, f"-before-{progress.get_step_suffix(attempt)}"):
         return outcomes.already_done(
-            f"Neon had begun this restore before; the state before it is kept as {preserved_branch['name']}."
+            f"Neon already started this restore. The previous state is preserved as {preserved_branch['name']}."
         )
     if reasons := read_restore_prerequisite(lambda: list_restore_blockers(access, call, branch, branches)):
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
@@ -27,7 +27,7 @@ def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
         return snapshots.restore_snapshot(access, call, attempt, branch, branches)
     body = {**_build_source_fields(call, branch, branches), "preserve_under_name": preserved_name}
     response = API.mutate(access, attempt, "POST", f"{client.branch_path(access, branch)}/restore", body=body)
-    message = f"Neon began to restore {branch['name']}; the state before it is kept as {preserved_name}."
+    message = f"Neon started restoring {branch['name']}. The previous state is preserved as {preserved_name}."
     return outcomes.classify_response(
         response,
         f"restore {branch['name']}",
@@ -45,14 +45,14 @@ def create_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     if existing_branch := client.find_branch(branches, name):
         if mismatch := progress.describe_preview_mismatch(existing_branch, point):
             return rejected_outcome(f"{mismatch} Nothing was sent. Choose another name.")
-        return outcomes.already_done(f"The preview {name} is there already.")
+        return outcomes.already_done(f"Preview branch {name} already exists.")
     if reasons := read_restore_prerequisite(
         lambda: limits.list_retention_errors(access, branch, point, datetime.now(UTC))
     ):
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
     branch_fields = {"name": name, "parent_id": branch["id"], **point.as_request_field("parent")}
     return _create_branch(
-        access, attempt, branch_fields, [{"type": "read_write"}], f"Neon began to make {name} of {point.label}."
+        access, attempt, branch_fields, [{"type": "read_write"}], f"Neon is creating {name} from {point.label}."
     )
 
 
@@ -61,14 +61,14 @@ def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     name = call.parameters["name"]
     branches, _ = _fetch_branches_and_target(access)
     if not (preview := client.find_branch(branches, name)):
-        return outcomes.already_done(f"There was no branch {name} to delete.")
+        return outcomes.already_done(f"Branch {name} does not exist.")
     children = [branch["name"] for branch in branches if dig(branch, "parent_id") == preview["id"]]
     if preview["name"] != name or dig(preview, "default") or not dig(preview, "parent_id") or children:
-        reason = f"{', '.join(children)} was made of it" if children else "it is no preview"
-        return rejected_outcome(f"{name} was not deleted: {reason}. Nothing was sent.")
+        reason = f"it has child branches ({', '.join(children)})" if children else "it is not a preview branch"
+        return rejected_outcome(f"Cannot delete {name} because {reason}. Nothing was sent.")
     response = API.mutate(access, attempt, "DELETE", client.branch_path(access, preview))
     if response.status == 204:
-        return outcomes.already_done(f"There was no branch {name} to delete.")
+        return outcomes.already_done(f"Branch {name} does not exist.")
     error_text = API.extract_error_text(access, response)
     return outcomes.classify_response(
         response, f"delete {name}", error_text, f"Neon deleted {name}.", ("branch", preview["id"])
@@ -81,20 +81,18 @@ def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Atte
     name, name_suffix = progress.build_copy_name(branch, attempt), f"-copy-{progress.get_step_suffix(attempt)}"
     if call.parameters.get("kind") != "snapshot":
         if progress.find_by_name_suffix(branches, name_suffix):
-            return outcomes.already_done(f"The copy {name} is there already.")
+            return outcomes.already_done(f"Safety copy {name} already exists.")
         return _create_branch(
-            access, attempt, {"name": name, "parent_id": branch["id"]}, [], f"Neon began to make {name}."
+            access, attempt, {"name": name, "parent_id": branch["id"]}, [], f"Neon is creating {name}."
         )
     if progress.find_by_name_suffix(read_restore_prerequisite(lambda: client.list_snapshots(access)), name_suffix):
-        return outcomes.already_done(f"The snapshot {name} is there already.")
+        return outcomes.already_done(f"Snapshot {name} already exists.")
     path = f"{client.branch_path(access, branch)}/snapshot"
     response = API.mutate(access, attempt, "POST", path, {"name": name})
-    error_text, message = (
-        API.extract_error_text(access, response),
-        f"Neon took the snapshot {name} of {branch['name']}.",
-    )
+    error_text = API.extract_error_text(access, response)
+    message = f"Created snapshot {name} of {branch['name']}."
     return outcomes.classify_response(
-        response, f"take a snapshot of {branch['name']}", error_text, message, ("snapshot", "")
+        response, f"create a snapshot of {branch['name']}", error_text, message, ("snapshot", "")
     )
 
 
@@ -115,9 +113,9 @@ def list_restore_blockers(
     name = call.parameters["preserved"]
     source = client.find_branch(branches, name)
     if not source:
-        return [*blockers, f"Neon shows no branch “{sanitise_text(name)}” in this project."]
+        return [*blockers, f"Branch “{sanitise_text(name)}” not found in this Neon project."]
     if source["id"] == branch["id"]:
-        return [*blockers, f"{branch['name']} cannot be put in its own place."]
+        return [*blockers, f"{branch['name']} cannot be restored from itself."]
     if limits.has_restore_point(call.parameters):
         # A preserved branch's history predates its creation, so omit `created_at` from the check.
         source_by_name = {"name": source["name"]}
@@ -127,7 +125,7 @@ def list_restore_blockers(
     return (
         blockers
         if client.is_settled(source)
-        else [*blockers, f"Neon is still changing {source['name']}; wait until it has."]
+        else [*blockers, f"Neon is still updating {source['name']}. Wait for the operation to finish."]
     )
 
 
@@ -165,5 +163,5 @@ def _create_branch(
     response = API.mutate(access, attempt, "POST", path, body=body)
     error_text = API.extract_error_text(access, response)
     return outcomes.classify_response(
-        response, f"make the branch {branch_fields['name']}", error_text, success_message, ("branch", "")
+        response, f"create branch {branch_fields['name']}", error_text, success_message, ("branch", "")
     )

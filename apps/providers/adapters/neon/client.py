@@ -13,9 +13,8 @@ from rollback_portal.sdk.outcomes import dig
 MAX_ID_LENGTH = 60
 PAGE_SIZE = 100
 MAX_PAGES = 50
-RUNNING_STATUSES = frozenset(
-    {"scheduling", "running", "error", "cancelling"}
-)  # Neon retries operations in status “error”
+# Includes “error” because Neon retries those operations.
+RUNNING_STATUSES = frozenset({"scheduling", "running", "error", "cancelling"})
 FAILED_STATUS = "failed"
 
 API = ApiClient(
@@ -28,17 +27,17 @@ Record = dict[str, Any]
 
 def project_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's project. Raises ProviderError."""
-    return f"/api/v2/projects/{quote_path_segment(access.settings.get('project_id'), 'a project id', MAX_ID_LENGTH)}"
+    return f"/api/v2/projects/{quote_path_segment(access.settings.get('project_id'), 'a project ID', MAX_ID_LENGTH)}"
 
 
 def branch_path(access: ConnectionConfig, branch: Record) -> str:
     """Return the path of one branch. Raises ProviderError."""
-    return f"{project_path(access)}/branches/{quote_path_segment(branch['id'], 'a branch id', MAX_ID_LENGTH)}"
+    return f"{project_path(access)}/branches/{quote_path_segment(branch['id'], 'a branch ID', MAX_ID_LENGTH)}"
 
 
 def snapshot_path(access: ConnectionConfig, snapshot: Record) -> str:
     """Return the path of one snapshot. Raises ProviderError."""
-    return f"{project_path(access)}/snapshots/{quote_path_segment(dig(snapshot, 'id'), 'a snapshot id', MAX_ID_LENGTH)}"
+    return f"{project_path(access)}/snapshots/{quote_path_segment(dig(snapshot, 'id'), 'a snapshot ID', MAX_ID_LENGTH)}"
 
 
 def fetch_project(access: ConnectionConfig) -> Record:
@@ -50,23 +49,23 @@ def list_branches(access: ConnectionConfig) -> list[Record]:
     """Return all branches of the project, following pagination. Raises ProviderError."""
     path, branches, cursor = f"{project_path(access)}/branches", list[Record](), ""
     for _ in range(MAX_PAGES):
-        body = get_json(access, path, "The list of branches", {"limit": PAGE_SIZE, "cursor": cursor})
+        body = get_json(access, path, "The branch list", {"limit": PAGE_SIZE, "cursor": cursor})
         page = dig(body, "branches")
         if not isinstance(page, list) or not all(dig(branch, "id") and dig(branch, "name") for branch in page):
-            raise ProviderError("Neon answered with something that is not a list of branches.")
+            raise ProviderError("Unexpected response from Neon: expected a list of branches.")
         branches += page
         next_cursor = str(dig(body, "pagination", "next") or "")
         if not page or next_cursor in ("", cursor):
             return branches
         cursor = next_cursor
-    raise ProviderError(f"The project has more than {MAX_PAGES * PAGE_SIZE} branches; the rest was not read.")
+    raise ProviderError(f"Could not list all branches: the project has more than {MAX_PAGES * PAGE_SIZE}.")
 
 
 def list_snapshots(access: ConnectionConfig) -> list[Record]:
     """Return every snapshot of the project. Raises ProviderError."""
-    snapshots = dig(get_json(access, f"{project_path(access)}/snapshots", "The list of snapshots"), "snapshots")
+    snapshots = dig(get_json(access, f"{project_path(access)}/snapshots", "The snapshot list"), "snapshots")
     if not isinstance(snapshots, list):
-        raise ProviderError("Neon answered with something that is not a list of snapshots.")
+        raise ProviderError("Unexpected response from Neon: expected a list of snapshots.")
     return snapshots
 
 
@@ -74,10 +73,10 @@ def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Re
     """Return operations created at or after `since`, or the first page if it is None. Raises ProviderError."""
     path, operations, cursor = f"{project_path(access)}/operations", list[Record](), ""
     for _ in range(MAX_PAGES):
-        body = get_json(access, path, "The list of operations", {"limit": PAGE_SIZE, "cursor": cursor})
+        body = get_json(access, path, "The operation list", {"limit": PAGE_SIZE, "cursor": cursor})
         page = dig(body, "operations")
         if not isinstance(page, list):
-            raise ProviderError("Neon answered with something that is not a list of operations.")
+            raise ProviderError("Unexpected response from Neon: expected a list of operations.")
         recent_operations = [
             operation
             for operation in page
@@ -114,7 +113,7 @@ def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Recor
         ):
             return branch if configured_branch == branch["name"] else _resolve_replacement(branch, branches)
     missing_text = f"no branch “{configured_branch}”" if configured_branch else "no default branch"
-    raise ProviderError(f"Neon shows {missing_text} in this project. Correct the branch in the connection.")
+    raise ProviderError(f"This Neon project has {missing_text}. Update the branch in the connection settings.")
 
 
 def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
@@ -156,5 +155,5 @@ def is_settled(branch: Record) -> bool:
 def _extract_record(body: Any, key: str) -> Record:
     record = dig(body, key)
     if not isinstance(record, dict) or not record.get("id"):
-        raise ProviderError(f"Neon answered with something that is not a {key}.")
+        raise ProviderError(f"Unexpected response from Neon: expected a {key}.")
     return record

@@ -53,9 +53,9 @@ def get_restore_point_error(parameters: Mapping[str, Any]) -> str:
     """Return an error message unless exactly one of `time` and a valid `lsn` is given, otherwise ""."""
     lsn = str(parameters.get("lsn") or "").strip()
     if bool(parameters.get("time")) is bool(lsn):
-        return "Give either “time” or “lsn”: the point of the branch's history to go back to."
+        return "Specify exactly one of “time” or “lsn” as the restore point."
     if lsn and not LSN_RE.fullmatch(lsn):
-        return f"“{sanitise_text(lsn)}” is not a log sequence number such as 0/1DE2850."
+        return f"Invalid LSN “{sanitise_text(lsn)}”: expected a value such as 0/1DE2850."
     return ""
 
 
@@ -71,12 +71,10 @@ def get_earliest_restore_time(project: Mapping[str, Any], branch: Mapping[str, A
     """
     retention_seconds = dig(project, "history_retention_seconds")
     if isinstance(retention_seconds, bool) or not isinstance(retention_seconds, int | float):
-        raise ProviderError("Neon does not tell how long it keeps the project's history.")
+        raise ProviderError("Neon did not return the project's history retention period.")
     retention_start = now - timedelta(seconds=retention_seconds)
-    created_at, reset_at = (
-        client.parse_utc_timestamp(dig(branch, "created_at")),
-        client.parse_utc_timestamp(dig(branch, "last_reset_at")),
-    )
+    created_at = client.parse_utc_timestamp(dig(branch, "created_at"))
+    reset_at = client.parse_utc_timestamp(dig(branch, "last_reset_at"))
     created_by_restore = created_at and reset_at and abs(created_at - reset_at) < RESET_TIME_TOLERANCE
     return max(retention_start, created_at) if created_at and not created_by_restore else retention_start
 
@@ -88,17 +86,16 @@ def list_retention_errors(
     if point.time is None:
         return []
     if point.time > now:
-        return [f"{point.label} has not come yet."]
+        return [f"{point.label} is in the future."]
     project = client.fetch_project(access)
     earliest_time = get_earliest_restore_time(project, branch, now)
     if point.time >= earliest_time:
         return []
     retention_text = format_compact_duration(float(project["history_retention_seconds"]))
     return [
-        f"{point.label} is outside of what Neon can go back to: the project keeps {retention_text} of history, so "
-        f"{branch['name']} can be restored to {format_timestamp(earliest_time)} or later. "
-        "What a restore kept goes back further: "
-        "“restore_preserved” takes a time too."
+        f"{point.label} is outside the restore window. The project retains {retention_text} of history, so "
+        f"{branch['name']} can be restored to {format_timestamp(earliest_time)} or later. To go back further, "
+        "use “restore_preserved” with a time on a branch preserved by an earlier restore."
     ]
 
 
@@ -106,5 +103,5 @@ def list_restrictions(branch: Mapping[str, Any]) -> list[str]:
     """Return Neon's reasons, if any, for prohibiting a restore of this branch."""
     rules = dig(branch, "restricted_actions")
     restore_rules = [rule for rule in rules if dig(rule, "name") == "restore"] if isinstance(rules, list) else []
-    reasons = [sanitise_text(dig(rule, "reason")) or "without a reason" for rule in restore_rules]
-    return [f"Neon does not let {branch['name']} be restored: “{reason}”." for reason in reasons]
+    reasons = [sanitise_text(dig(rule, "reason")) or "no reason given" for rule in restore_rules]
+    return [f"Neon does not allow restoring {branch['name']}: “{reason}”." for reason in reasons]

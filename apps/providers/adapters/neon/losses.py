@@ -22,8 +22,8 @@ def build_destructive_preview(access: ConnectionConfig, call: ActionCall) -> Des
     else:
         lost_from = _get_loss_start(call, branch, branches)
     safety_copy_text = (
-        f"Neon keeps the branch as it is now, in the same project, under a name that begins with "
-        f"“{branch['name']}-before-”; the restore itself makes it. It counts against the plan's branches and storage."
+        "The restore preserves the current state as a branch in the same project, named "
+        f"“{branch['name']}-before-…”. That branch counts towards your Neon plan's branch and storage limits."
     )
     return DestructivePreview(
         loses=_describe_loss(call, branch, lost_from, now),
@@ -48,16 +48,16 @@ def _get_loss_start(call: ActionCall, branch: Record, branches: list[Record]) ->
 
 
 def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None, now: datetime) -> str:
-    subject = f"Everything that was written to the branch {branch['name']}, in all of its databases,"
+    subject = f"All data written to any database on branch {branch['name']}"
     if lost_from:
         duration_text = format_compact_duration((now - lost_from).total_seconds())
         return (
-            f"{subject} since {limits.format_timestamp(lost_from)}: {duration_text} up to now, "
-            "and what is written until it begins."
+            f"{subject} since {limits.format_timestamp(lost_from)} ({duration_text} so far), including writes "
+            "until the restore starts."
         )
     if limits.has_restore_point(call.parameters):
         return (
-            f"{subject} after LSN {limits.parse_restore_point(call.parameters).lsn}; "
-            "Neon does not tell which time that was."
+            f"{subject} after LSN {limits.parse_restore_point(call.parameters).lsn}. Neon does not report the "
+            "corresponding time."
         )
     return f"{subject} that is not in {call.parameters.get('preserved') or call.parameters['snapshot']}."

@@ -36,23 +36,22 @@ def classify_response(
     `expected_resource` is the response key that confirms the change, and the expected id ("" if unknown). Use the key
     “operations” for responses that contain nothing else.
     """
-    quoted_error = f" It says: “{error_text}”." if error_text else ""
+    quoted_error = f" Error: “{error_text}”." if error_text else ""
     if response.ok:
         return _confirm_success(response, operation, success_message, expected_resource, evidence)
     if response.status == 423:
-        message = (
-            f"Neon is still working on an earlier change of this project (423).{quoted_error} Nothing was changed."
-        )
+        message = f"The Neon project is locked by another operation (423).{quoted_error} Nothing was changed."
         return retry_later_outcome(message, response, LOCKED_RETRY_SECONDS)
+    # An earlier attempt of this step may have created the resource, so the state must be checked.
     if "already exists" in error_text.lower():
         return ambiguous_outcome(
-            f"Neon answered {response.status} when asked to {operation}.{quoted_error} {UNKNOWN_EFFECT_MESSAGE}",
+            f"Neon returned {response.status} for the request to {operation}.{quoted_error} {UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     if _get_error_code(response).endswith("LIMIT_EXCEEDED"):
-        message = f"Neon's plan has no room for it: it refused to {operation}.{quoted_error} Nothing was changed."
+        message = f"Could not {operation}: Neon plan limit reached.{quoted_error} Nothing was changed."
         return rejected_outcome(
-            f"{message} Delete branches or snapshots that nobody needs, or upgrade.", response=response
+            f"{message} Delete unused branches or snapshots, or upgrade the plan.", response=response
         )
     return classify_error_response(response, operation, error_text)
 
@@ -69,6 +68,7 @@ def _confirm_success(
     expected_resource: tuple[str, str],
     evidence: dict[str, Any],
 ) -> Outcome:
+    """Return success if the 2xx response contains the expected resource, otherwise an ambiguous outcome."""
     body = response.json()
     resource_key, expected_id = expected_resource
     operations = dig(body, "operations")
@@ -76,7 +76,7 @@ def _confirm_success(
     if not confirmation or expected_id not in ("", confirmation):
         return ambiguous_outcome(
             (
-                f"Neon answered {response.status} when asked to {operation}, but did not confirm it. "
+                f"Neon returned {response.status} but did not confirm the request to {operation}. "
                 f"{UNKNOWN_EFFECT_MESSAGE}"
             ),
             response,

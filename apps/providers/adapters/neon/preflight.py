@@ -12,13 +12,12 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.database_restores import format_compact_duration
 
 KEY_SCOPE_DESCRIPTIONS = {
-    "api_key_user": "a personal key, which may do whatever its owner may",
-    "api_key_org": "a key of the organisation or of one of its projects",
+    "api_key_user": "a personal API key, which has all of its owner's permissions",
+    "api_key_org": "an organisation or project API key",
 }
 SHORT_HISTORY_SECONDS = 86_400
 UNKNOWN_PERMISSIONS_MESSAGE = (
-    "Neon tells only when it is used whether the key may change the project; it needs the rights of an editor. "
-    "It does not tell whether a key expires."
+    "The key's write permission and expiry date cannot be checked in advance. It requires editor access to the project."
 )
 
 
@@ -29,8 +28,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         branches = client.list_branches(access)
         branch = client.get_target_branch(access, branches)
     except ProviderError as error:
-        return [Finding("error", f"{error} Look at the API key, the project id and the branch.", "project")]
-    findings = [Finding("ok", f"Signed in; the project {sanitise_text(project.get('name'))} is there.", "project")]
+        return [Finding("error", f"{error} Check the API key, project ID and branch.", "project")]
+    findings = [Finding("ok", f"Authenticated. Found project {sanitise_text(project.get('name'))}.", "project")]
     findings += [*_check_key_scope(access, project), *_check_branch(branch, branches)]
     try:
         findings += _check_history_retention(project, branch)
@@ -43,30 +42,30 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_key_scope(access: ConnectionConfig, project: Record) -> list[Finding]:
     permission_level = dig(project, "effective_project_permission")
     if permission_level == "CAN_VIEW":
-        return [Finding("error", "The key may only look at the project; a restore needs CAN_EDIT.", "rights")]
+        return [Finding("error", "The API key is read-only. Restores require CAN_EDIT.", "rights")]
     permission_message = (
-        f"The key has {sanitise_text(permission_level)} on the project."
+        f"The API key has {sanitise_text(permission_level)} permission on the project."
         if permission_level
         else UNKNOWN_PERMISSIONS_MESSAGE
     )
     try:
-        auth_method = dig(client.get_json(access, "/api/v2/auth", "What kind of key it is"), "auth_method")
+        auth_method = dig(client.get_json(access, "/api/v2/auth", "The API key type"), "auth_method")
     except ProviderError:
         return [Finding("ok", permission_message, "rights")]  # forbidden for project-scoped keys
-    scope = KEY_SCOPE_DESCRIPTIONS.get(str(auth_method), f"a sign-in of the kind {sanitise_text(auth_method)}")
-    return [Finding("ok", f"It is {scope}.", "scope"), Finding("ok", permission_message, "rights")]
+    scope = KEY_SCOPE_DESCRIPTIONS.get(str(auth_method), f"authentication method {sanitise_text(auth_method)}")
+    return [Finding("ok", f"Using {scope}.", "scope"), Finding("ok", permission_message, "rights")]
 
 
 def _check_branch(branch: Record, branches: list[Record]) -> list[Finding]:
-    findings = [Finding("ok", f"The branch to restore is {branch['name']} ({branch['id']}).", "branch")]
+    findings = [Finding("ok", f"Target branch: {branch['name']} ({branch['id']}).", "branch")]
     findings += [Finding("error", message, "restricted") for message in limits.list_restrictions(branch)]
     if not client.is_settled(branch):
-        findings.append(Finding("warning", f"Neon is changing {branch['name']} just now.", "branch"))
+        findings.append(Finding("warning", f"Neon is currently updating {branch['name']}.", "branch"))
     if dig(branch, "protected"):
-        message = f"{branch['name']} is protected in Neon, which may refuse a restore: look at the project's settings."
+        message = f"{branch['name']} is protected, so Neon may reject a restore. Check the project settings."
         findings.append(Finding("warning", message, "protected"))
     if children := [child["name"] for child in branches if dig(child, "parent_id") == branch["id"]]:
-        message = f"A restore moves the branches made of it under the preserved one: {', '.join(children[:5])}."
+        message = f"A restore moves these child branches under the preserved branch: {', '.join(children[:5])}."
         findings.append(Finding("ok", message, "children"))
     return findings
 
@@ -75,13 +74,13 @@ def _check_history_retention(project: Record, branch: Record) -> list[Finding]:
     earliest_time = limits.get_earliest_restore_time(project, branch, datetime.now(UTC))
     retention_seconds = float(project["history_retention_seconds"])
     message = (
-        f"Neon keeps {format_compact_duration(retention_seconds)} of history; "
-        f"the earliest point just now is {limits.format_timestamp(earliest_time)}."
+        f"Neon retains {format_compact_duration(retention_seconds)} of history. Earliest restore point: "
+        f"{limits.format_timestamp(earliest_time)}."
     )
     level = "ok" if retention_seconds >= SHORT_HISTORY_SECONDS else "warning"
-    caveat = "" if level == "ok" else " What is noticed later than that cannot be restored to a time."
+    caveat = "" if level == "ok" else " Point-in-time restore cannot recover from problems detected after that window."
     if "free" in str(dig(project, "owner", "subscription_type")).lower():
-        caveat += " On the free plan it is 1 GB of changes at most, so a busy database keeps less than that time."
+        caveat += " The Free plan retains at most 1 GB of changes, so a busy database has a shorter window."
     return [Finding(level, f"{message}{caveat}", "history")]
 
 
@@ -94,8 +93,7 @@ def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
     if not running_actions:
         return []
     message = (
-        f"Neon is working on the project just now ({sanitise_text(running_actions[0])}); "
-        "until then it answers 423 to changes."
+        f"A Neon operation is in progress ({sanitise_text(running_actions[0])}). Changes return 423 until it finishes."
     )
     return [Finding("warning", message, "busy")]
 
@@ -104,12 +102,12 @@ def _check_branch_quota(project: Record, branches: list[Record]) -> list[Finding
     owner: Any = dig(project, "owner")
     plan, limit = sanitise_text(dig(owner, "subscription_type")), dig(owner, "branches_limit")
     if isinstance(limit, bool) or not isinstance(limit, int) or limit <= 0:
-        return [Finding("ok", f"The plan is {plan}.", "plan")] if plan else []
+        return [Finding("ok", f"Neon plan: {plan}.", "plan")] if plan else []
     remaining = limit - len(branches)
-    message = (
-        f"The plan ({plan}) allows {limit} branches; {len(branches)} are there, so {max(remaining, 0)} can be made."
-    )
+    message = f"Using {len(branches)} of {limit} branches on the {plan} plan ({max(remaining, 0)} available)."
     if remaining < 1:
-        return [Finding("error", f"{message} A restore needs room for the preserved branch.", "plan")]
-    caveat = " A preview and a restore need one each." if remaining < 2 else ""
+        return [
+            Finding("error", f"{message} A restore requires one free branch to preserve the current state.", "plan")
+        ]
+    caveat = " A preview and a restore each require one." if remaining < 2 else ""
     return [Finding("warning" if caveat else "ok", f"{message}{caveat}", "plan")]

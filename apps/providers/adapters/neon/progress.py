@@ -54,7 +54,7 @@ def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) ->
     preserved_branch = find_by_name_suffix(branches, f"-before-{get_step_suffix(attempt)}") if attempt else None
     if not preserved_branch:
         busy = attempt is not None and not client.is_settled(branch)
-        summary = f"Neon is changing {branch['name']} just now." if busy else _describe_last_restore(branch)
+        summary = f"Neon is currently updating {branch['name']}." if busy else _describe_last_restore(branch)
         return Observation(ObservedState.OTHER, summary, identity, {"branch": branch["name"]}, in_progress=busy)
     return _observe_started_restore(access, branch, preserved_branch, identity)
 
@@ -64,11 +64,11 @@ def observe_new_branch(
 ) -> Observation:
     """Observe whether a newly created branch is ready. `description` names it in the summary."""
     if client.is_settled(branch):
-        summary = f"{description} is there: {branch['name']}."
+        summary = f"{description} is ready: {branch['name']}."
         return Observation(ObservedState.DESIRED, summary, identity, {"branch": branch["name"], "id": branch["id"]})
     operations = _list_branch_operations(access, {branch["id"]}, client.parse_utc_timestamp(dig(branch, "created_at")))
     failure_message = _describe_failures(operations)
-    summary = failure_message or f"Neon is making {branch['name']} just now."
+    summary = failure_message or f"Neon is creating {branch['name']}."
     readings = {**_build_readings(operations), **({FAILURE_READING_KEY: failure_message} if failure_message else {})}
     return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=not failure_message)
 
@@ -80,28 +80,26 @@ def observe_preview(access: ConnectionConfig, call: ActionCall) -> Observation:
     preview = client.find_branch(client.list_branches(access), name)
     if call.action == "delete_preview":
         if not preview:
-            return Observation(ObservedState.DESIRED, f"There is no branch {name}.", identity)
-        return Observation(ObservedState.OTHER, f"The branch {name} is there.", identity, {"id": preview["id"]})
+            return Observation(ObservedState.DESIRED, f"Branch {name} does not exist.", identity)
+        return Observation(ObservedState.OTHER, f"Branch {name} exists.", identity, {"id": preview["id"]})
     if not preview:
-        return Observation(ObservedState.OTHER, f"There is no branch {name} yet.", identity)
+        return Observation(ObservedState.OTHER, f"Branch {name} does not exist yet.", identity)
     point = limits.parse_restore_point(call.parameters)
     if mismatch := describe_preview_mismatch(preview, point):
         return Observation(ObservedState.OTHER, mismatch, identity, {"id": preview["id"]})
-    return observe_new_branch(access, preview, f"A preview of {point.label}", identity)
+    return observe_new_branch(access, preview, f"The preview of {point.label}", identity)
 
 
 def describe_preview_mismatch(branch: Record, point: limits.RestorePoint) -> str:
     """Return why the branch is not a preview of this point, or "". Neon may omit both timestamp and LSN."""
     if not dig(branch, "parent_id") or dig(branch, "default"):
-        return f"{branch['name']} is a branch of its own and no preview."
-    parent_timestamp, parent_lsn = (
-        client.parse_utc_timestamp(dig(branch, "parent_timestamp")),
-        dig(branch, "parent_lsn"),
-    )
+        return f"{branch['name']} is not a preview branch."
+    parent_timestamp = client.parse_utc_timestamp(dig(branch, "parent_timestamp"))
+    parent_lsn = dig(branch, "parent_lsn")
     if point.time and parent_timestamp and abs(parent_timestamp - point.time) >= timedelta(seconds=1):
-        return f"{branch['name']} is a preview of {limits.format_timestamp(parent_timestamp)}, not of {point.label}."
+        return f"{branch['name']} is a preview of {limits.format_timestamp(parent_timestamp)}, not {point.label}."
     if point.lsn and parent_lsn and str(parent_lsn).upper() != point.lsn.upper():
-        return f"{branch['name']} is a preview of LSN {sanitise_text(parent_lsn)}, not of {point.label}."
+        return f"{branch['name']} is a preview of LSN {sanitise_text(parent_lsn)}, not {point.label}."
     return ""
 
 
@@ -111,32 +109,27 @@ def observe_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: Att
     branch = client.get_target_branch(access, branches)
     identity = {"branch": branch["id"]}
     if attempt is None:
-        return Observation(ObservedState.OTHER, f"No copy of {branch['name']} has been made yet.", identity)
+        return Observation(ObservedState.OTHER, f"No safety copy of {branch['name']} has been created yet.", identity)
     name_suffix = f"-copy-{get_step_suffix(attempt)}"
     if call.parameters.get("kind") == "snapshot":
         if not (snapshot := find_by_name_suffix(client.list_snapshots(access), name_suffix)):
-            return Observation(
-                ObservedState.OTHER, f"There is no snapshot of {branch['name']} with our name.", identity
-            )
-        return Observation(
-            ObservedState.DESIRED, f"The snapshot {sanitise_text(dig(snapshot, 'name'))} is there.", identity
-        )
+            return Observation(ObservedState.OTHER, f"No snapshot of {branch['name']} found for this step.", identity)
+        return Observation(ObservedState.DESIRED, f"Snapshot {sanitise_text(dig(snapshot, 'name'))} exists.", identity)
     if not (copy_branch := find_by_name_suffix(branches, name_suffix)):
-        return Observation(ObservedState.OTHER, f"There is no copy of {branch['name']} with our name.", identity)
-    return observe_new_branch(access, copy_branch, f"A copy of {branch['name']}", identity)
+        return Observation(ObservedState.OTHER, f"No safety copy of {branch['name']} found for this step.", identity)
+    return observe_new_branch(access, copy_branch, f"The safety copy of {branch['name']}", identity)
 
 
 def _describe_last_restore(branch: Record) -> str:
     reset_at = client.parse_utc_timestamp(dig(branch, "last_reset_at"))
-    last_restore_text = (
-        f"it was last restored at {limits.format_timestamp(reset_at)}" if reset_at else "it was never restored"
-    )
-    return f"{branch['name']} is as it was written; {last_restore_text}."
+    last_restore_text = f"Last restore: {limits.format_timestamp(reset_at)}" if reset_at else "No previous restores"
+    return f"This step has not restored {branch['name']}. {last_restore_text}."
 
 
 def _observe_started_restore(
     access: ConnectionConfig, branch: Record, preserved_branch: Record, identity: dict[str, str]
 ) -> Observation:
+    """Report a started restore as failed, in progress or complete, based on the operations of both branches."""
     is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]  # then the preserved branch is older
     reset_at = client.parse_utc_timestamp(dig(branch, "last_reset_at")) or client.parse_utc_timestamp(
         dig(branch if is_snapshot_restore else preserved_branch, "created_at")
@@ -146,17 +139,17 @@ def _observe_started_restore(
     )
     readings: dict[str, Any] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
     if failure_message := _describe_failures(operations):
-        summary = f"{failure_message} The state before it is kept as {preserved_branch['name']}."
+        summary = f"{failure_message} The previous state is preserved as {preserved_branch['name']}."
         return Observation(ObservedState.OTHER, summary, identity, {**readings, FAILURE_READING_KEY: summary})
     running_actions = [operation["action"] for operation in operations if operation["status"] in RUNNING_STATUSES]
     if running_actions or not client.is_settled(branch):
         activity = ", ".join(running_actions) or str(dig(branch, "current_state"))
         summary = (
-            f"Neon is restoring {branch['name']} just now ({activity}); "
-            f"the state before it is kept as {preserved_branch['name']}."
+            f"Neon is restoring {branch['name']} ({activity}). The previous state is preserved as "
+            f"{preserved_branch['name']}."
         )
         return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=True)
-    summary = f"{branch['name']} is restored; the state before it is kept as {preserved_branch['name']}."
+    summary = f"{branch['name']} was restored. The previous state is preserved as {preserved_branch['name']}."
     return Observation(ObservedState.DESIRED, summary, identity, readings)
 
 
@@ -191,4 +184,4 @@ def _describe_failures(operations: list[dict[str, str]]) -> str:
         later_operations = [candidate for candidate in operations if candidate["created_at"] > operation["created_at"]]
         if not any(all(candidate[field] == operation[field] for field in key_fields) for candidate in later_operations):
             failed_actions.append(operation["action"])
-    return f"Neon gave up on {', '.join(failed_actions)}." if failed_actions else ""
+    return f"Neon operations failed: {', '.join(failed_actions)}." if failed_actions else ""

@@ -35,52 +35,55 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError
 
 RESTORE_POINT_PARAMETERS = (
-    Parameter("time", "Time", kind="time", required=False, help="Go back to this time. Give a time or an LSN."),
-    Parameter("lsn", "LSN", required=False, help="Go back to this log sequence number, such as 0/1DE2850."),
+    Parameter(
+        "time", "Time", kind="time", required=False, help="The time to restore to. Specify either a time or an LSN."
+    ),
+    Parameter("lsn", "LSN", required=False, help="The log sequence number to restore to, such as 0/1DE2850."),
 )
 RESTORE = Action(
     name="restore",
-    title="Restore the database to a time",
+    title="Restore the database to a point in time",
     parameters=RESTORE_POINT_PARAMETERS,
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Put the branch that was kept back with “restore_preserved”; what was written since then is lost with it.",
+    undo="Restore the preserved branch with “restore_preserved”. Data written after this step will be lost.",
     usual_seconds=30,
     gives_up_seconds=900,
     settle_seconds=5,
     max_attempts=60,  # a locked project (423) is retried every few seconds
     interruptible=False,
-    lost="Everything that was written to the database after the time it is restored to.",
+    lost="All data written to the database after the restore point.",
 )
 RESTORE_PRESERVED = replace(
     RESTORE,
     name="restore_preserved",
-    title="Put a preserved branch back in the database's place",
+    title="Restore the database from a preserved branch",
     parameters=(
-        Parameter("preserved", "Preserved branch", help="Its name or id, such as main-before-…"),
+        Parameter("preserved", "Preserved branch", help="The branch name or ID, such as main-before-…"),
         Parameter(
             "time",
             "Time",
             kind="time",
             required=False,
-            help="As it was at this time, where a restore did not go back far enough. Left empty, as it is.",
+            help="Use if an earlier restore did not go back far enough. Defaults to the preserved branch's latest "
+            "state.",
         ),
-        Parameter("lsn", "LSN", required=False, help="The same by a log sequence number."),
+        Parameter("lsn", "LSN", required=False, help="A log sequence number to use instead of a time."),
     ),
-    undo="Put the branch that this step kept back with “restore_preserved”.",
-    lost="Everything that was written to the database since it was restored.",
+    undo="Use “restore_preserved” with the branch that this step preserved.",
+    lost="All data written to the database since the previous restore.",
 )
 RESTORE_SNAPSHOT = replace(
     RESTORE,
     name="restore_snapshot",
     title="Restore a snapshot",
-    parameters=(Parameter("snapshot", "Snapshot", help="Its id or name, as Neon lists it.", is_backup=True),),
-    lost="Everything that was written to the database after the snapshot was taken.",
+    parameters=(Parameter("snapshot", "Snapshot", help="The snapshot ID or name in Neon.", is_backup=True),),
+    lost="All data written to the database after the snapshot was taken.",
 )
-PREVIEW_NAME = Parameter("name", "Name of the preview", help=f"Begins with “{progress.PREVIEW_PREFIX}”.")
+PREVIEW_NAME = Parameter("name", "Preview branch name", help=f"Must start with “{progress.PREVIEW_PREFIX}”.")
 PREVIEW_RESTORE = Action(
     name="preview_restore",
-    title="Preview a restore in a branch of its own",
+    title="Preview a restore on a separate branch",
     parameters=(PREVIEW_NAME, *RESTORE_POINT_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
@@ -97,26 +100,26 @@ DELETE_PREVIEW = replace(
     name="delete_preview",
     title="Delete a preview branch",
     parameters=(PREVIEW_NAME,),
-    undo="Make the preview again of the same time; what was tried out in it is gone.",
+    undo="Recreate the preview from the same restore point. Changes made on the deleted branch are lost.",
     inverse="",
     reversibility=Reversibility.BY_HAND,
 )
 SAFETY_COPY = Action(
     name="safety_copy",
-    title="Keep a copy of the database as it is now",
+    title="Create a safety copy of the database",
     parameters=(
         Parameter(
             "kind",
-            "Kind of copy",
+            "Copy type",
             kind="choice",
             required=False,
             choices=("branch", "snapshot"),
-            help="A branch (default) is put back by “restore_preserved”, a snapshot by “restore_snapshot”.",
+            help="Restore a branch (default) with “restore_preserved”, or a snapshot with “restore_snapshot”.",
         ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Delete the copy in Neon when nobody needs it any more.",
+    undo="Delete the copy in Neon when it is no longer needed.",
     usual_seconds=5,
     gives_up_seconds=300,
     settle_seconds=3,
@@ -139,10 +142,16 @@ class Neon(Provider):
     name = "Neon"
     default_base_url = API.default_base_url
     settings = (
-        Field("project_id", "Project id", help="From the project's settings.", placeholder="shiny-wind-028834"),
-        Field("branch_id", "Branch", required=False, help="Id or name; empty for the default one.", placeholder="br-…"),
+        Field("project_id", "Project ID", help="Shown in the Neon project settings.", placeholder="shiny-wind-028834"),
+        Field(
+            "branch_id",
+            "Branch",
+            required=False,
+            help="The branch ID or name. Leave empty to use the default branch.",
+            placeholder="br-…",
+        ),
     )
-    credentials = (Field("api_key", "API key", help="A project's key is enough; it must be allowed to edit."),)
+    credentials = (Field("api_key", "API key", help="A project-scoped key with edit access is sufficient."),)
     actions = (RESTORE, RESTORE_PRESERVED, RESTORE_SNAPSHOT, PREVIEW_RESTORE, DELETE_PREVIEW, SAFETY_COPY)
     checks: tuple[Check, ...] = verification.CHECKS
     roles = ("database",)
@@ -166,7 +175,10 @@ class Neon(Provider):
         if name is not None and (
             not name.startswith(progress.PREVIEW_PREFIX) or name.strip() != name or len(name) > 120
         ):
-            return (f"“{name[:120]}” cannot be a preview: its name begins with “{progress.PREVIEW_PREFIX}”.",)
+            return (
+                f"Invalid preview name “{name[:120]}”: it must start with “{progress.PREVIEW_PREFIX}”, have no "
+                "trailing spaces and be at most 120 characters.",
+            )
         return ()
 
     def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
@@ -240,13 +252,14 @@ class Neon(Provider):
             return ()
         if call.action == RESTORE_SNAPSHOT.name:
             action_note = (
-                "The branch gets another id. Its address stays; correct tools of yours that name it by its id."
+                "The branch ID changes, but the connection string does not. Update any tools that reference "
+                "the branch by ID."
             )
         else:
-            action_note = "Branches that were made of this one hang below the preserved branch from then on."
+            action_note = "Child branches move under the preserved branch."
         return (
-            "A restore overwrites all databases of the branch; its connections drop and applications connect again.",
-            "Mails, payments and files that were made after the restored time stay as they are outside the database.",
+            "A restore overwrites all databases on the branch and drops open connections. Applications must reconnect.",
+            "Emails, payments and files created outside the database after the restore point are not reverted.",
             action_note,
         )
 

@@ -24,10 +24,8 @@ def restore_snapshot(
     """Create a branch from the snapshot or, if an earlier attempt already did, finalise the restore."""
     if snapshot_branch := progress.find_by_name_suffix(branches, f"-from-{progress.get_step_suffix(attempt)}"):
         return _finalize_restore(access, attempt, branch, snapshot_branch)
-    snapshots, name_or_id = (
-        read_restore_prerequisite(lambda: client.list_snapshots(access)),
-        call.parameters["snapshot"],
-    )
+    snapshots = read_restore_prerequisite(lambda: client.list_snapshots(access))
+    name_or_id = call.parameters["snapshot"]
     if reasons := list_lookup_errors(snapshots, name_or_id):
         return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
     (snapshot,) = find_matches(snapshots, name_or_id)
@@ -35,11 +33,12 @@ def restore_snapshot(
     path = f"{client.snapshot_path(access, snapshot)}/restore"
     body = {"name": name, "target_branch_id": branch["id"], "finalize_restore": False}
     response = API.mutate(access, attempt, "POST", path, body=body)
-    operation = f"make a branch of the snapshot {format_snapshot(snapshot)}"
-    message = f"Neon began to make {name} of the snapshot; the next request puts it in the place of {branch['name']}."
+    operation = f"create a branch from snapshot {format_snapshot(snapshot)}"
+    message = f"Neon is creating {name} from the snapshot. The next attempt replaces {branch['name']} with that branch."
     outcome = outcomes.classify_response(
         response, operation, API.extract_error_text(access, response), message, ("branch", "")
     )
+    # Report "retry later" on success, so that the next attempt finalises the restore.
     return (
         retry_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
         if outcome.kind is OutcomeKind.SUCCEEDED
@@ -59,15 +58,15 @@ def list_lookup_errors(snapshots: list[Record], name_or_id: str) -> list[str]:
     matches = find_matches(snapshots, name_or_id)
     if len(matches) > 1:
         candidates_text = ", ".join(
-            f"{sanitise_text(dig(snapshot, 'id'))} of {_format_taken_at(snapshot)}" for snapshot in matches
+            f"{sanitise_text(dig(snapshot, 'id'))} ({_format_taken_at(snapshot)})" for snapshot in matches
         )
         return [
             (
-                f"Neon has {len(matches)} snapshots called “{sanitise_text(name_or_id)}”. Name one by its id: "
+                f"{len(matches)} Neon snapshots are named “{sanitise_text(name_or_id)}”. Specify one by ID: "
                 f"{candidates_text}."
             )
         ]
-    return [] if matches else [f"Neon shows no snapshot “{sanitise_text(name_or_id)}” in this project."]
+    return [] if matches else [f"Snapshot “{sanitise_text(name_or_id)}” not found in this Neon project."]
 
 
 def get_taken_at(snapshot: Record) -> datetime | None:
@@ -89,12 +88,12 @@ def list_backups(access: ConnectionConfig) -> list[Backup]:
 
 
 def format_snapshot(snapshot: Record) -> str:
-    return f"“{sanitise_text(dig(snapshot, 'name'))}” of {_format_taken_at(snapshot)}"
+    return f"“{sanitise_text(dig(snapshot, 'name'))}” ({_format_taken_at(snapshot)})"
 
 
 def _format_taken_at(snapshot: Record) -> str:
     created_at = get_taken_at(snapshot)
-    return f"{created_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if created_at else "an unknown time"
+    return f"{created_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if created_at else "time unknown"
 
 
 def _finalize_restore(
@@ -104,9 +103,9 @@ def _finalize_restore(
     path = f"{client.branch_path(access, snapshot_branch)}/finalize_restore"
     response = API.mutate(access, attempt, "POST", path, body={"name": preserved_name})
     message = (
-        f"Neon puts the snapshot in the place of {branch['name']}; the state before it is kept as {preserved_name}."
+        f"Neon is replacing {branch['name']} with the snapshot. The previous state is preserved as {preserved_name}."
     )
-    operation = f"put the snapshot in the place of {branch['name']}"
+    operation = f"replace {branch['name']} with the snapshot"
     return outcomes.classify_response(
         response, operation, API.extract_error_text(access, response), message, ("operations", ""), kept=preserved_name
     )

@@ -11,20 +11,25 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 PREVIEW_CHECK = Check(
     "preview",
-    "A preview is ready and its schema is as expected",
+    "Check a preview branch and its schema",
     (
-        Parameter("name", "Name of the preview branch"),
-        Parameter("database", "Database", required=False, help="Its schema is read. Empty for the first one."),
-        Parameter("contains", "Schema contains", required=False, help="Such as CREATE TABLE public.share_links"),
-        Parameter("lacks", "Schema lacks", required=False, help="What must not be in it yet."),
+        Parameter("name", "Preview branch name"),
+        Parameter(
+            "database",
+            "Database",
+            required=False,
+            help="The database whose schema is checked. Defaults to the first database.",
+        ),
+        Parameter("contains", "Schema contains", required=False, help="For example, CREATE TABLE public.share_links"),
+        Parameter("lacks", "Schema does not contain", required=False, help="Text that must not appear in the schema."),
     ),
 )
 RESTORE_WINDOW_CHECK = Check(
     "restore_window",
-    "A time can still be restored",
+    "Check the restore window",
     (Parameter("time", "Time", kind="time"),),
 )
-BRANCH_READY_CHECK = Check("branch_ready", "The branch is ready and nothing is under way")
+BRANCH_READY_CHECK = Check("branch_ready", "Check that the branch is ready and idle")
 CHECKS = (PREVIEW_CHECK, RESTORE_WINDOW_CHECK, BRANCH_READY_CHECK)
 
 
@@ -48,21 +53,21 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     ]
     if running_actions or not client.is_settled(branch):
         activity = ", ".join(dict.fromkeys(running_actions)) or sanitise_text(dig(branch, "current_state"))
-        return _build_result(False, f"Neon is working on the project just now: {activity}.")
+        return _build_result(False, f"Neon operations in progress: {activity}.")
     return _build_result(
-        True, f"{branch['name']} is {sanitise_text(dig(branch, 'current_state'))} and nothing is under way."
+        True, f"{branch['name']} is {sanitise_text(dig(branch, 'current_state'))}, with no operations in progress."
     )
 
 
 def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Record]) -> CheckResult:
     name = call.parameters["name"]
     if not (preview := client.find_branch(branches, name)):
-        return _build_result(False, f"There is no branch {sanitise_text(name)}.")
+        return _build_result(False, f"Branch {sanitise_text(name)} not found.")
     if not client.is_settled(preview):
-        return _build_result(False, f"Neon is still making {preview['name']}.")
+        return _build_result(False, f"Neon is still creating {preview['name']}.")
     parent_timestamp = client.parse_utc_timestamp(dig(preview, "parent_timestamp"))
-    timestamp_text = f" of {limits.format_timestamp(parent_timestamp)}" if parent_timestamp else ""
-    lines = [("done", f"{preview['name']} is ready, a branch{timestamp_text}.")]
+    timestamp_text = f" (restore point: {limits.format_timestamp(parent_timestamp)})" if parent_timestamp else ""
+    lines = [("done", f"Branch {preview['name']} is ready{timestamp_text}.")]
     expectations = [(text, True) for text in [call.parameters.get("contains")] if text]
     expectations += [(text, False) for text in [call.parameters.get("lacks")] if text]
     if expectations or call.parameters.get("database"):
@@ -77,7 +82,7 @@ def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> tu
     """Return a database's name and its schema as SQL."""
     path = client.branch_path(access, branch)
     if not database:
-        databases_body = client.get_json(access, f"{path}/databases", "The list of databases")
+        databases_body = client.get_json(access, f"{path}/databases", "The database list")
         database = str(dig(databases_body, "databases", 0, "name") or "")
     sql = dig(client.get_json(access, f"{path}/schema", f"The schema of {database}", {"db_name": database}), "sql")
     return database, sql if isinstance(sql, str) else ""
@@ -87,7 +92,7 @@ def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[st
     is_present = text in schema
     return (
         "done" if is_present is should_contain else "failed",
-        f"“{sanitise_text(text)}” is {'' if is_present else 'not '}in it.",
+        f"“{sanitise_text(text)}” is {'' if is_present else 'not '}in the schema.",
     )
 
 

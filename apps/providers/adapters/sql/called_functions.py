@@ -33,6 +33,6 @@ def reject_volatile_functions(connection: Connection, query: str) -> None:
     )
     if row:
         raise ProviderError(
-            f"The query calls {row[0]}, which may do more than read, so it was not asked. If it only reads, declare it "
-            "STABLE in the database."
+            f"The query was not run because {row[0]} may have side effects. If the function is read-only, "
+            "declare it STABLE in the database."
         )

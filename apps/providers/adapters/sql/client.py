@@ -35,9 +35,7 @@ CONNECT_TIMEOUT_SECONDS = 5
 POLL_INTERVAL_SECONDS, CANCEL_TIMEOUT_SECONDS = 0.2, 3.0
 SCHEMES = ("postgresql",)
 TLS_MODES = ("verify-full", "require", "disable")
-DISABLED_MESSAGE = (
-    "SQL scripts are switched off in this installation. Its operator can switch them on with SQL_SCRIPTS=on."
-)
+DISABLED_MESSAGE = "SQL scripts are disabled on this installation. An operator can enable them with SQL_SCRIPTS=on."
 AS_OF_SETTING = "as_of"  # set only by `get_historical_config`
 Connection = psycopg.Connection[tuple[Any, ...]]
 
@@ -63,7 +61,7 @@ class Watchdog:
 
     def __post_init__(self) -> None:
         self._stop_event = threading.Event()
-        threading.Thread(target=self._poll, name="watch of a database", daemon=True).start()
+        threading.Thread(target=self._poll, name="database-watchdog", daemon=True).start()
 
     def remaining_seconds(self) -> float:
         """Return the time until the deadline, at least 0.1 seconds."""
@@ -148,10 +146,10 @@ def _parse_url(access: ConnectionConfig) -> tuple[str, int, str]:
     try:
         host, port = egress_policy.parse_host_and_port(access.base_url, SCHEMES)
     except egress_policy.AddressNotAllowedError as error:
-        raise NotSentError(f"{DISPLAY_NAME} was not called: {error} Nothing was changed.")
+        raise NotSentError(f"Could not connect to the database: {error} Nothing was changed.")
     database = unquote(urlsplit(access.base_url).path.strip("/"))
     if not database or "/" in database or not database.isprintable():
-        raise NotSentError(f"The address must end with the name of one database: postgresql://{host}:{port}/name.")
+        raise NotSentError(f"The URL must end with a database name: postgresql://{host}:{port}/name.")
     return host, port, database
 
 
@@ -163,8 +161,8 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
     try:
         addresses = egress_policy.resolve(host, port)
     except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError) as resolve_error:
-        raise NotSentError(f"{DISPLAY_NAME} was not called: {resolve_error} Nothing was changed.")
-    error_text, target = "the time was over", {"host": host, "port": port, "dbname": database}
+        raise NotSentError(f"Could not connect to the database: {resolve_error} Nothing was changed.")
+    error_text, target = "timed out", {"host": host, "port": port, "dbname": database}
     for address in addresses:
         if time.monotonic() >= deadline:
             break
@@ -179,16 +177,19 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
             error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))
     log(access, f"✕ {error_text}")
     if access.settings.get(AS_OF_SETTING) and "startup parameter" in error_text:
-        error_text += "; a pooler answers there, and the host for earlier times must be the server's own"
+        error_text += "; the history host must be a direct connection, not a connection pooler"
     raise NotSentError(
-        f"{DISPLAY_NAME} {describe_database(access)} could not be opened ({error_text}). Nothing was sent or changed."
+        f"Could not connect to database {describe_database(access)} ({error_text}). Nothing was changed."
     )
 
 
 def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], password: str) -> Connection:
+    """Connect to one resolved IP address, ignoring this host's own client certificate and password file."""
     tls_mode = access.settings.get("tls") or TLS_MODES[0]
     if tls_mode not in TLS_MODES:
-        raise NotSentError(f"“{sanitise_text(tls_mode)}” is not one of {', '.join(TLS_MODES)}. Nothing was sent.")
+        raise NotSentError(
+            f"Invalid TLS mode “{sanitise_text(tls_mode)}”: expected one of {', '.join(TLS_MODES)}. Nothing was sent."
+        )
     with _ca_bundle_path(access.settings.get("ca_certificate", "")) as ca_path:
         return psycopg.connect(
             **target,
@@ -255,7 +256,7 @@ def execute_statement(connection: Connection, statement: str) -> pq.abc.PGresult
         return result
     if result.status == pq.ExecStatus.FATAL_ERROR and connection.pgconn.status == pq.ConnStatus.OK:
         raise psycopg.errors.error_from_result(result)
-    raise psycopg.OperationalError("the connection ended")
+    raise psycopg.OperationalError("connection closed")
 
 
 def fetch_scalar(connection: Connection, query: str) -> str | None:
@@ -265,7 +266,7 @@ def fetch_scalar(connection: Connection, query: str) -> str | None:
     """
     result = execute_statement(connection, query)
     if (result.ntuples, result.nfields) != (1, 1):
-        shape = f"{result.ntuples} rows with {result.nfields} columns"
-        raise ProviderError(f"The query gave {shape}: it must give one row with one column.")
+        shape = f"{result.ntuples} rows and {result.nfields} columns"
+        raise ProviderError(f"The query returned {shape}; expected one row and one column.")
     value = result.get_value(0, 0)
     return None if value is None else value.decode(errors="replace")

@@ -29,7 +29,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             encrypted = connection.pgconn.ssl_in_use  # client-side view: a pooler has a separate server connection
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    text = f"Signed in to {describe_database(access)} as {role_info['role']}; Postgres {role_info['version']}."
+    text = f"Connected to {describe_database(access)} as {role_info['role']} (Postgres {role_info['version']})."
     return [
         Finding("ok", text, "sign-in"),
         *_check_write_access(role_info),
@@ -40,19 +40,23 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 
 def _check_write_access(role_info: dict[str, Any]) -> list[Finding]:
     if role_info["standby"]:
-        return [Finding("error", "This server is a standby: connect the primary.", "rights")]
+        return [Finding("error", "This server is a standby. Connect to the primary.", "rights")]
     if role_info["read_only"]:
-        return [Finding("error", "The role may only read: default_transaction_read_only is on.", "rights")]
+        return [Finding("error", "The role is read-only (default_transaction_read_only is on).", "rights")]
     if role_info["may_copy"]:
-        return [Finding("ok", "The role may make schemas, which copies of tables need.", "rights")]
-    text = "The role may not make schemas, so it can keep no copies: GRANT CREATE ON DATABASE to it."
+        return [Finding("ok", "The role can create schemas, which safety copies require.", "rights")]
+    text = (
+        "The role cannot create schemas, so safety copies are unavailable. Run GRANT CREATE ON DATABASE for this role."
+    )
     return [Finding("warning", text, "rights")]
 
 
 def _check_security(role_info: dict[str, Any], encrypted: bool) -> list[Finding]:
     findings = []
     if role_info["superuser"]:
-        text = "The role is a superuser: a script could read files and run programs. Give it a role of its own."
+        text = (
+            "The role is a superuser, so scripts could read files and run commands on the server. Use a dedicated role."
+        )
         findings.append(Finding("warning", text, "superuser"))
     if not encrypted:
         findings.append(Finding("warning", "The connection is not encrypted.", "tls"))

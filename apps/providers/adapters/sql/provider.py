@@ -33,24 +33,24 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 from rollback_portal.sdk.shared import migration_tables
 
 SCRIPT_PARAMETERS = (
-    Parameter("script", "SQL script", help="Statements with “;” between them; the portal begins and commits."),
+    Parameter("script", "SQL script", help="Separate statements with “;”. The portal adds BEGIN and COMMIT."),
     Parameter(
-        "expected_rows", "Rows it changes", kind="number", required=False,
-        help="Counted over INSERT, UPDATE, DELETE and MERGE. Another number takes everything back.",
+        "expected_rows", "Expected row count", kind="number", required=False,
+        help="Total rows affected by INSERT, UPDATE, DELETE and MERGE. A mismatch rolls back the script.",
     ),
-    Parameter("copy", "Safety copy it needs", required=False, help="Name of a copy made by “copy_tables”."),
-    Parameter("no_copy_because", "Why it needs no copy", required=False),
-    Parameter("statement_seconds", "Longest statement, in seconds", kind="number", required=False, help="15"),
-    Parameter("lock_seconds", "Longest wait for a lock, in seconds", kind="number", required=False, help="3"),
+    Parameter("copy", "Required safety copy", required=False, help="The name of a copy created by “copy_tables”."),
+    Parameter("no_copy_because", "Reason for no safety copy", required=False),
+    Parameter("statement_seconds", "Statement timeout (seconds)", kind="number", required=False, help="15"),
+    Parameter("lock_seconds", "Lock timeout (seconds)", kind="number", required=False, help="3"),
 )  # fmt: skip
 VERIFICATION_PARAMETERS = (
-    Parameter("look", "Query that shows the effect", help="One reading statement that gives one value."),
-    Parameter("wanted", "Value it gives afterwards", help="As Postgres writes it: 3, t, v42."),
+    Parameter("look", "Verification query", help="A read-only statement that returns a single value."),
+    Parameter("wanted", "Expected value", help="In Postgres text format, such as 3, t or v42."),
 )
-DATA_LOSS_MESSAGE = "Whatever the script overwrites, deletes or drops. Only a copy made before brings it back."
+DATA_LOSS_MESSAGE = "Any data the script overwrites, deletes or drops. It can only be recovered from an earlier copy."
 MAX_CALL_SECONDS = 3600.0
-CANCELLATION_MESSAGE = "Cancelling ends the statement under way within seconds, and the database takes everything back."
-UNDO_MESSAGE = "Write the rows back from the safety copy (the schema rollback_copy_…), or restore the database."
+CANCELLATION_MESSAGE = "Cancelling stops the current statement within seconds and rolls back the transaction."
+UNDO_MESSAGE = "Restore the rows from the safety copy (schema rollback_copy_…), or restore the database."
 
 RUN_SCRIPT = Action(
     name="run_script",
@@ -68,7 +68,7 @@ RUN_SCRIPT = Action(
 )
 RUN_VERIFIED_SCRIPT = Action(
     name="run_seen_script",
-    title="Run a SQL script and see its effect",
+    title="Run and verify a SQL script",
     parameters=(*SCRIPT_PARAMETERS, *VERIFICATION_PARAMETERS),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
@@ -82,10 +82,10 @@ RUN_VERIFIED_SCRIPT = Action(
 )
 COPY_TABLES = Action(
     name="copy_tables",
-    title="Keep a copy of tables in the database",
+    title="Create a safety copy of tables",
     parameters=(
-        Parameter("tables", "Tables", kind="list", help="orders, or public.orders"),
-        Parameter("copy", "Name of the copy", help="It becomes the schema rollback_copy_<name>."),
+        Parameter("tables", "Tables", kind="list", help="For example, orders or public.orders."),
+        Parameter("copy", "Copy name", help="Stored in the schema rollback_copy_<name>."),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
@@ -98,23 +98,23 @@ COPY_TABLES = Action(
 )
 QUERY = Check(
     "query",
-    "Ask the database",
+    "Run a SQL query",
     (
-        Parameter("query", "Query", help="One reading statement that gives one value."),
-        Parameter("equals", "Value it must give", required=False, help="Left out: any value but NULL holds."),
+        Parameter("query", "Query", help="A read-only statement that returns a single value."),
+        Parameter("equals", "Expected value", required=False, help="If empty, any non-NULL value passes."),
     ),
 )
 COUNTS = Check(
     "counts",
     "Count rows",
     (
-        Parameter("tables", "Tables", kind="list", required=False, help="orders, or public.orders"),
+        Parameter("tables", "Tables", kind="list", required=False, help="For example, orders or public.orders."),
         Parameter(
             "queries",
-            "Queries, by name",
+            "Named queries",
             kind="json",
             required=False,
-            help="Each a reading statement that gives one number: {open orders: SELECT count(*) FROM …}.",
+            help="Read-only statements that each return one number: {open orders: SELECT count(*) FROM …}.",
         ),
     ),
     counts=True,
@@ -127,15 +127,15 @@ class Sql(Provider):
     slug = "sql"
     name = "SQL"
     settings = (
-        Field("user", "Role", help="A role of its own with the least rights; no superuser."),
+        Field("user", "Role", help="Use a dedicated role with minimal privileges, not a superuser."),
         Field(
             "tls", "TLS", required=False, kind="choice", choices=client.TLS_MODES,
-            help="verify-full (usual), require (encrypted, but any server is believed) or disable.",
+            help="verify-full (default), require (encrypted, but the server is not verified) or disable.",
         ),
-        Field("ca_certificate", "Certificate authority (PEM)", required=False, kind="lines"),
+        Field("ca_certificate", "CA certificate (PEM)", required=False, kind="lines"),
         Field(
-            "history_host", "Host of the past (Neon)", required=False, placeholder="br-….neon.tech",
-            help="As “neon connection-string BRANCH@TIME” names it. Then rows are compared with those from before.",
+            "history_host", "Time Travel host (Neon)", required=False, placeholder="br-….neon.tech",
+            help="The host from “neon connection-string BRANCH@TIME”. Used to compare with earlier row counts.",
         ),
     )  # fmt: skip
     credentials = (Field("password", "Password"),)
@@ -192,7 +192,7 @@ class Sql(Provider):
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Run the verification query, or look for the copy. A script without a query is unobservable."""
         if call.action == RUN_SCRIPT.name:
-            text = "What this script changes cannot be read: it names no query. Look into the database."
+            text = "This script has no verification query, so its effect cannot be observed. Check the database."
             return Observation(ObservedState.UNREADABLE, text)
         observer = queries.observe_copy if call.action == COPY_TABLES.name else queries.observe_script
         return observer(access, call, attempt)
@@ -207,7 +207,7 @@ class Sql(Provider):
         """Observe again. For a script without a verification query, the confirmed COMMIT is the only evidence."""
         if call.action != RUN_SCRIPT.name:
             return super().verify(access, call, attempt)
-        text = "The database confirmed the COMMIT. What it changed can be proven by a check step."
+        text = "The transaction was committed. Use a check step to verify the result."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
     @always_returns_check_result
@@ -220,7 +220,7 @@ class Sql(Provider):
         return queries.check_migration(access, call)
 
     def counted_at(self, access: ConnectionConfig, call: ActionCall, as_of: datetime) -> CheckResult | None:
-        """Count rows as of `at` using Neon's history. Return None if the connection has no history host."""
+        """Count rows at `as_of` using Neon's history. Return None if the connection has no history host."""
         historical_access = client.get_historical_config(access, as_of)
         return self.examine(historical_access, call) if historical_access else None
 
@@ -236,18 +236,18 @@ class Sql(Provider):
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """Describe the lasting effects of the call."""
         if call.action == COPY_TABLES.name:
-            return ("The copy stays in the database until somebody drops its schema.",)
-        return ("What the script changed stays changed; the portal does not undo it.",)
+            return ("The copy remains in the database until its schema is dropped.",)
+        return ("The portal does not undo changes made by the script.",)
 
 
 def _validate_safeguards(call: ActionCall) -> list[str]:
     """Return validation errors for a script's safety copy and timeout parameters."""
     params, errors = call.parameters, []
     if bool(params.get("copy")) is bool(params.get("no_copy_because")):
-        errors.append("Name the safety copy that it needs (“copy”), or say why it needs none (“no_copy_because”).")
+        errors.append("Specify either a safety copy (“copy”) or a reason for not having one (“no_copy_because”).")
     elif params.get("copy") and (error := safety_copy.validate_name(params["copy"])):
         errors.append(error)
     for name in ("statement_seconds", "lock_seconds"):
         if params.get(name) is not None and not 0 < params[name] <= MAX_CALL_SECONDS:
-            errors.append(f"“{name}” must be more than 0 and at most {MAX_CALL_SECONDS:g}.")
+            errors.append(f"“{name}” must be greater than 0 and at most {MAX_CALL_SECONDS:g}.")
     return errors

@@ -38,7 +38,7 @@ def read_only_connection(access: ConnectionConfig) -> Iterator[Connection]:
             yield connection
     except psycopg.Error as error:
         raise ProviderError(
-            f"{client.describe_database(access)} could not be read: {client.format_error(access, error)}."
+            f"Could not query {client.describe_database(access)}: {client.format_error(access, error)}."
         ) from None
 
 
@@ -54,9 +54,9 @@ def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     with read_only_connection(access) as connection:
         in_progress = attempt is not None and _has_open_transaction(connection, attempt)
         actual = fetch_safe_scalar(connection, call.parameters["look"])
-    text = f"The query gives “{_format_value(actual)}”; wanted is “{_format_value(expected)}”."
+    text = f"The query returned “{_format_value(actual)}”; expected “{_format_value(expected)}”."
     if in_progress:
-        text = f"The script is still at work in the database. {text}"
+        text = f"The script is still running. {text}"
     state = ObservedState.DESIRED if actual == expected else ObservedState.OTHER
     return Observation(
         state, text, {"value": actual}, {"value": actual}, in_progress=in_progress and state is ObservedState.OTHER
@@ -71,9 +71,9 @@ def observe_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptCon
         copy = safety_copy.find_copy(connection, name)
     if copy and attempt and copy.marker == attempt.marker:
         return Observation(
-            ObservedState.DESIRED, f"The copy “{name}” holds {', '.join(tables)}. {copy.created_text}.", {"missing": []}
+            ObservedState.DESIRED, f"Copy “{name}” contains {', '.join(tables)}. {copy.created_text}.", {"missing": []}
         )
-    text = f"There is no copy “{name}” of this run yet." if copy else f"There is no copy “{name}” yet."
+    text = f"This run has not created copy “{name}” yet." if copy else f"Copy “{name}” does not exist yet."
     return Observation(ObservedState.OTHER, text, {"missing": list(tables)}, in_progress=in_progress)
 
 
@@ -82,8 +82,8 @@ def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     expected = call.parameters.get("equals")
     with read_only_connection(access) as connection:
         actual = fetch_safe_scalar(connection, call.parameters["query"])
-    text = f"The query gives “{_format_value(actual)}”" + (
-        f"; wanted is “{_format_value(expected)}”." if expected is not None else "."
+    text = f"The query returned “{_format_value(actual)}”" + (
+        f"; expected “{_format_value(expected)}”." if expected is not None else "."
     )
     passed = actual is not None if expected is None else actual == expected
     return CheckResult(passed, text, (("done" if passed else "failed", text),))
@@ -107,30 +107,30 @@ def build_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
         copy_text = _describe_safety_copy(connection, params.get("copy"), params.get("no_copy_because"))
     expected_rows = params.get("expected_rows")
     rows_note = (
-        f" Another number of changed rows than {expected_rows:g} takes everything back."
+        f" The script is rolled back unless it changes exactly {expected_rows:g} rows."
         if expected_rows is not None
         else ""
     )
     loss_text = (
-        f"Whatever the script changes or deletes in {client.describe_database(access)}: {statement_summary}.{rows_note}"
+        f"Any data the script changes or deletes in {client.describe_database(access)}: {statement_summary}.{rows_note}"
     )
     return DestructivePreview(loss_text, copy_text, refusals=refusals)
 
 
 def _describe_safety_copy(connection: Connection, name: str | None, no_copy_reason: str | None) -> str:
     if not name:
-        return f"None. The plan says why: {no_copy_reason}"
+        return f"None. Reason: {no_copy_reason}"
     copy = safety_copy.find_copy(connection, name)
     if copy and copy.tables and copy.is_recent:
-        return f"“{name}”, which holds {', '.join(copy.tables)}. {copy.created_text}."
-    return f"“{name}”, to be made by an earlier step; the script does not run without it."
+        return f"“{name}”, containing {', '.join(copy.tables)}. {copy.created_text}."
+    return f"“{name}”, which an earlier step must create. The script does not run without that copy."
 
 
 def _list_write_blockers(connection: Connection) -> list[str]:
     row = connection.execute("SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')").fetchone()
     if row and row[0]:
-        return ["This server is a standby: it cannot be written to. Connect the primary."]
-    return ["The role may only read: default_transaction_read_only is on."] if row and row[1] == "on" else []
+        return ["This server is a read-only standby. Connect to the primary."]
+    return ["The role is read-only (default_transaction_read_only is on)."] if row and row[1] == "on" else []
 
 
 def _has_open_transaction(connection: Connection, attempt: AttemptContext) -> bool:

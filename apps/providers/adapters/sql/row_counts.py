@@ -20,7 +20,7 @@ def validate_parameters(params: Mapping[str, Any]) -> Sequence[str]:
     if not isinstance(queries, dict) or not all(isinstance(query, str) for query in queries.values()):
         return ("“queries” must be a mapping of names to queries: {open orders: SELECT count(*) FROM …}.",)
     if not 0 < len(tables) + len(queries) <= MAX_COUNTS:
-        return (f"Name what to count: between 1 and {MAX_COUNTS} tables and queries.",)
+        return (f"Specify between 1 and {MAX_COUNTS} tables and queries to count.",)
     errors = list(safety_copy.validate_tables(tables)) if tables else []
     return errors + [
         f"{name}: {error}" for name, query in queries.items() if (error := scripts.validate_read_query(query))
@@ -36,7 +36,7 @@ def count_rows(access: ConnectionConfig, call: ActionCall) -> CheckResult:
             name: _parse_count(name, fetch_safe_scalar(connection, query)) for name, query in queries_by_name.items()
         }
     summary = ", ".join(f"{name} {count:,}" for name, count in counts.items())
-    return CheckResult(True, f"Counted: {summary}.", (("done", summary),), counts=counts)
+    return CheckResult(True, f"Row counts: {summary}.", (("done", summary),), counts=counts)
 
 
 def _build_count_query(table: str) -> str:
@@ -46,5 +46,5 @@ def _build_count_query(table: str) -> str:
 
 def _parse_count(name: str, value: str | None) -> int:
     if value is None or not value.isdecimal():
-        raise ProviderError(f"The query for “{name}” gives “{value}”, which is no number of rows.")
+        raise ProviderError(f"Query “{name}” returned “{value}”; expected a row count.")
     return int(value)

@@ -53,20 +53,20 @@ class SafetyCopy:
 def validate_name(name: str) -> str:
     """Return an error message if the copy name is invalid, otherwise an empty string."""
     if not _COPY_NAME_RE.match(name):
-        return f"“{name}” cannot name a copy: use at most 40 letters, digits, “_” and “-”."
+        return f"Invalid copy name “{name}”: use up to 40 letters, digits, “_” and “-”."
     return ""
 
 
 def validate_tables(tables: Sequence[str]) -> Sequence[str]:
     """Return validation errors for the names of the tables to copy."""
     errors = [
-        f"“{name}” must be the name of a table, with its schema where that is not public: public.orders."
+        f"Invalid table name “{name}”: expected table or schema.table, such as public.orders."
         for name in tables
         if len(name.split(".")) > 2 or not all(_IDENTIFIER_RE.match(part) for part in name.split("."))
     ]
     if len({_strip_schema(name) for name in tables}) < len(tables):
-        errors.append("Two tables of the same name need two copies.")
-    return errors if tables else ("Name at least one table.",)
+        errors.append("Tables with the same name must be in separate copies.")
+    return errors if tables else ("Specify at least one table.",)
 
 
 def get_schema_name(name: str) -> str:
@@ -84,8 +84,9 @@ def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
     ).fetchone()
     if row is None:
         return None
-    created_text, marker, run = [*row[2].split("\n"), "", ""][:3]
-    return SafetyCopy(row[0], row[1], created_text, marker, run)
+    schema_oid, tables, comment = row
+    created_text, marker, run = [*comment.split("\n"), "", ""][:3]  # pad, in case the comment has fewer lines
+    return SafetyCopy(schema_oid, tables, created_text, marker, run)
 
 
 def create_copy(
@@ -105,6 +106,7 @@ def create_copy(
             sql.Identifier(schema, _strip_schema(table)), sql.Identifier(*split_table_name(table))
         )
         lines.append(f"{table}: {connection.execute(create_statement).rowcount} rows.")
+    # `find_copy` and `SafetyCopy.is_recent` parse this comment, including on existing copies. Keep its format.
     comment = (
         f"Safety copy by the Rollback Portal, made {started_at:%Y-%m-%d %H:%M} UTC\n{attempt.marker}\n{attempt.run}"
     )
@@ -124,15 +126,15 @@ def _rename_older_copy(connection: Connection, name: str, tables: Sequence[str])
         return []
     if older_copy.tables and (missing_tables := older_copy.list_missing_tables(tables)):
         raise ProviderError(
-            f"There is a copy “{name}” already, without {', '.join(missing_tables)}. Nothing was changed; "
-            "choose another name."
+            f"Copy “{name}” already exists and does not include {', '.join(missing_tables)}. Nothing was "
+            "changed. Choose another name."
         )
     schema = get_schema_name(name)
     new_schema = f"{schema[:MAX_SCHEMA_NAME_LENGTH]}_{older_copy.schema_oid}"
     connection.execute(
         sql.SQL("ALTER SCHEMA {} RENAME TO {}").format(sql.Identifier(schema), sql.Identifier(new_schema))
     )
-    return [f"The copy of before is now the schema {new_schema}."]
+    return [f"Renamed the previous copy to {new_schema}."]
 
 
 def _strip_schema(table: str) -> str:

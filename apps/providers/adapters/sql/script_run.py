@@ -25,7 +25,7 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcom
 logger = logging.getLogger(__name__)
 DEFAULT_STATEMENT_SECONDS, DEFAULT_LOCK_SECONDS = 15.0, 3.0
 RETRY_AFTER_SECONDS = 5.0
-ROLLED_BACK_MESSAGE = "The whole transaction was taken back: nothing was changed."
+ROLLED_BACK_MESSAGE = "The transaction was rolled back. Nothing was changed."
 # Lock not available, deadlock, serialization failure, and statement timeout or cancellation.
 TRANSIENT_SQLSTATES = frozenset({"55P03", "40P01", "40001", "57014"})
 
@@ -93,7 +93,7 @@ def copy_tables(access: ConnectionConfig, call: ActionCall, attempt: AttemptCont
     def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
         existing_copy = safety_copy.find_copy(connection, name)
         if existing_copy and existing_copy.marker == attempt.marker:
-            state.result_lines.append(f"The copy “{name}” was there already.")
+            state.result_lines.append(f"Copy “{name}” already exists.")
         else:
             state.result_lines += safety_copy.create_copy(
                 connection, name, tables, attempt, watchdog.remaining_seconds()
@@ -117,7 +117,7 @@ def _begin_with_lock(connection: Connection, attempt: AttemptContext) -> None:
         "SELECT pg_try_advisory_xact_lock(hashtextextended(%s, 0))", [get_lock_key(attempt)]
     ).fetchone()
     if not row or not row[0]:
-        text = "An earlier attempt of this step is still open in the database; this one changed nothing."
+        text = "An earlier attempt of this step still has an open transaction. This attempt made no changes."
         raise TransactionAbortedError(
             Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)
         )
@@ -144,14 +144,15 @@ def _execute_statements(connection: Connection, watchdog: Watchdog, state: Trans
 
 
 def _require_safety_copy(connection: Connection, name: str, run: str) -> None:
+    """Abort the transaction unless the named copy exists, is recent and was created by this run."""
     copy = safety_copy.find_copy(connection, name)
     if copy and copy.tables and copy.is_recent and copy.belongs_to_run(run):
         return
-    reason = "is not there"
+    reason = "does not exist"
     if copy and copy.tables:
-        reason = "is of another run" if copy.is_recent else "is too old"
-        reason += f" ({copy.created_text or 'it does not say when it was made'})"
-    text = f"The safety copy “{name}” {reason}, so the script was not run. Nothing was changed; make it first."
+        reason = "belongs to another run" if copy.is_recent else "is too old"
+        reason += f" ({copy.created_text or 'creation time unknown'})"
+    text = f"The script was not run because safety copy “{name}” {reason}. Nothing was changed. Create the copy first."
     raise TransactionAbortedError(rejected_outcome(text))
 
 
@@ -170,7 +171,7 @@ def _check_expectations(connection: Connection, state: TransactionState, call: A
     """Check the row count and the verification query against the plan before committing."""
     expected_rows, query = call.parameters.get("expected_rows"), call.parameters.get("look")
     if expected_rows is not None and state.rows_changed != expected_rows:
-        text = f"The script hit {state.rows_changed} rows where {expected_rows:g} were expected. {ROLLED_BACK_MESSAGE}"
+        text = f"The script affected {state.rows_changed} rows; expected {expected_rows:g}. {ROLLED_BACK_MESSAGE}"
         raise TransactionAbortedError(
             Outcome(OutcomeKind.REJECTED, text, needs_operator=True, evidence={"statements": state.result_lines})
         )
@@ -181,7 +182,7 @@ def _check_expectations(connection: Connection, state: TransactionState, call: A
             raise TransactionAbortedError(rejected_outcome(f"{error} {ROLLED_BACK_MESSAGE}"))
         if value != call.parameters["wanted"]:
             text = (
-                f"After the script its own query gives “{value}”, not “{call.parameters['wanted']}”. "
+                f"The verification query returned “{value}”; expected “{call.parameters['wanted']}”. "
                 f"{ROLLED_BACK_MESSAGE}"
             )
             raise TransactionAbortedError(rejected_outcome(text, needs_operator=True))
@@ -195,7 +196,7 @@ def _commit(access: ConnectionConfig, connection: Connection, state: Transaction
     if status != "COMMIT":
         raise TransactionAbortedError(
             rejected_outcome(
-                f"The database answered the COMMIT with {status}. {ROLLED_BACK_MESSAGE}", needs_operator=True
+                f"The database returned {status} instead of COMMIT. {ROLLED_BACK_MESSAGE}", needs_operator=True
             )
         )
 
@@ -204,10 +205,10 @@ def _require_permit(attempt: AttemptContext) -> None:
     try:
         permitted = attempt.permit()
     except Exception:
-        logger.exception("Whether a script may go on could not be found out; it does not.")
+        logger.exception("Permission check failed; aborting the script.")
         permitted = False
     if not permitted:
-        text = f"The script was stopped before its COMMIT. {ROLLED_BACK_MESSAGE}"
+        text = f"The script was stopped before COMMIT. {ROLLED_BACK_MESSAGE}"
         raise TransactionAbortedError(Outcome(OutcomeKind.NOT_SENT, text, retryable=True))
 
 
@@ -222,21 +223,24 @@ def _build_failure_outcome(
         client.log(access, f"✕ {error.outcome.message}")
         return error.outcome
     if watchdog.cancel_reason and not state.commit_sent:
-        text = f"The script was ended. {watchdog.cancel_reason} {ROLLED_BACK_MESSAGE}"
+        text = f"The script was stopped. {watchdog.cancel_reason} {ROLLED_BACK_MESSAGE}"
         client.log(access, f"✕ {text}")
         return Outcome(OutcomeKind.NOT_SENT, text, retryable=True)
-    error_text = "the time was over" if watchdog.timed_out else client.format_error(access, error)
+    error_text = "timed out" if watchdog.timed_out else client.format_error(access, error)
     sqlstate = error.sqlstate or ""
+    # SQLSTATE classes 08 (connection exception) and 57P (such as a server shutdown) mean the session was lost.
     server_responded = bool(sqlstate) and not sqlstate.startswith(("08", "57P"))
     if state.commit_sent and not server_responded:
         text = (
-            f"The COMMIT reached {client.describe_database(access)}, but its answer was lost ({error_text}). "
-            f"{UNKNOWN_EFFECT_MESSAGE}"
+            f"COMMIT was sent to {client.describe_database(access)}, but no response was received "
+            f"({error_text}). {UNKNOWN_EFFECT_MESSAGE}"
         )
         client.log(access, f"✕ {text}")
         return Outcome(OutcomeKind.AMBIGUOUS, text, retryable=True, evidence={"statements": state.result_lines})
     failure_point = "at COMMIT" if state.commit_sent else f"after {len(state.result_lines)} statements"
-    text = f"{client.describe_database(access)} stopped the script {failure_point}: {error_text}. {ROLLED_BACK_MESSAGE}"
+    text = (
+        f"The script failed in {client.describe_database(access)} {failure_point}: {error_text}. {ROLLED_BACK_MESSAGE}"
+    )
     client.log(access, f"✕ {text}")
     if sqlstate in TRANSIENT_SQLSTATES or not server_responded:
         return Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)

@@ -73,12 +73,12 @@ class Statement:
 def parse_statements(script: str) -> list[Statement]:
     """Return the script's statements in order. Raises InvalidScriptError."""
     if len(script) > MAX_SCRIPT_LENGTH:
-        raise InvalidScriptError(f"has more than {MAX_SCRIPT_LENGTH} characters.")
+        raise InvalidScriptError(f"exceeds {MAX_SCRIPT_LENGTH} characters.")
     if "\0" in script:
-        raise InvalidScriptError("holds a NUL character, at which a part of it would be lost.")
+        raise InvalidScriptError("contains a NUL character, which would truncate it.")
     statements = [statement for statement in _split_statements(script) if statement.tokens]
     if not statements:
-        raise InvalidScriptError("has no statement.")
+        raise InvalidScriptError("contains no statements.")
     if len(statements) > MAX_STATEMENTS:
         raise InvalidScriptError(f"has more than {MAX_STATEMENTS} statements.")
     return statements
@@ -104,16 +104,18 @@ def validate_read_query(query: str) -> str:
     except InvalidScriptError as error:
         return f"The query {error.problem}"
     if len(statements) > 1:
-        return "The query must be one statement."
+        return "The query must be a single statement."
     if statements[0].tokens[0] not in ("select", "with", "values", "table", "show"):
-        return f"The query begins with {statements[0].verb}: it must read only (SELECT, WITH, VALUES, TABLE or SHOW)."
+        return (
+            f"The query must be read-only (SELECT, WITH, VALUES, TABLE or SHOW), but starts with {statements[0].verb}."
+        )
     try:
         forbidden_name = next(
             (name for name in list_called_functions(query) if name.startswith(FORBIDDEN_FUNCTION_PREFIXES)), ""
         )
     except InvalidScriptError as error:
         return str(error)
-    return f"The query calls {forbidden_name}, which does more than read. Leave it out." if forbidden_name else ""
+    return f"The query must not call {forbidden_name}, which is not read-only." if forbidden_name else ""
 
 
 def list_called_functions(query: str) -> list[str]:
@@ -123,7 +125,7 @@ def list_called_functions(query: str) -> list[str]:
         if kind == "comment":
             continue
         if kind == "name" and previous_name == "&" and position == previous_end:
-            raise InvalidScriptError("The query writes a name in Unicode escapes (U&): write it plainly.")
+            raise InvalidScriptError("Unicode-escaped identifiers (U&) are not allowed in queries.")
         if lexeme == "(" and previous_name:
             names.append(previous_name)
         previous_name, previous_end = _normalize_identifier(kind, lexeme), position + len(lexeme)
@@ -131,20 +133,21 @@ def list_called_functions(query: str) -> list[str]:
 
 
 def _validate_statement(statement: Statement) -> str:
+    """Return why the statement is not allowed in the portal's transaction, or an empty string."""
     tokens = statement.tokens
     if tokens[0] in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
-        return f"{statement.verb} is not allowed; the script runs in one transaction that the portal ends itself."
+        return f"{statement.verb} is not allowed because the portal manages the transaction."
     if (
         any(statement.starts_with(*command.split()) for command in NON_TRANSACTIONAL_COMMANDS)
         or "concurrently" in tokens[:4]
     ):
         return f"{' '.join(tokens[:2]).upper()} cannot run inside a transaction."
     if tokens[0] == "copy":
-        return "COPY reads or writes files, programs or the connection; write INSERT, or CREATE TABLE … AS."
+        return "COPY is not allowed because it can access files and run commands. Use INSERT or CREATE TABLE … AS."
     if tokens[0] in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
-        return f"{statement.verb} would outlive the script; write SET LOCAL."
+        return f"{statement.verb} is not allowed because it affects the whole session. Use SET LOCAL."
     if tokens[0] == "set" and any(word.endswith("_timeout") for word in tokens):
-        return "Time limits are parameters of the action, not of the script."
+        return "Set timeouts in the action's parameters, not in the script."
     return ""
 
 
@@ -185,12 +188,12 @@ def tokenize(script: str) -> Iterator[tuple[str, str, int]]:
         elif kind == "dollar":
             end = script.find(lexeme, position)
             if end < 0:
-                raise InvalidScriptError(f"opens {lexeme} and does not close it.")
+                raise InvalidScriptError(f"has an unclosed {lexeme} quote.")
             position = end + len(lexeme)
         elif kind == "sign" and lexeme in "'\"":
-            raise InvalidScriptError(f"opens a {lexeme} and does not close it.")
+            raise InvalidScriptError(f"has an unclosed {lexeme} quote.")
         elif kind == "sign" and lexeme == "\\":
-            raise InvalidScriptError("has a “\\” outside of a text: commands of psql cannot be run here.")
+            raise InvalidScriptError("contains “\\” outside a string. psql meta-commands are not supported.")
         yield kind, lexeme, match.start()
 
 
@@ -201,7 +204,7 @@ def _find_comment_end(script: str, position: int) -> int:
         depth += 1 if delimiter[0] == "/*" else -1
         if not depth:
             return delimiter.end()
-    raise InvalidScriptError("opens a comment and does not close it.")
+    raise InvalidScriptError("has an unclosed comment.")
 
 
 def _normalize_identifier(kind: str, lexeme: str) -> str:

@@ -40,6 +40,7 @@ def create_restore_point(access: ConnectionConfig, call: ActionCall, attempt: At
     )
     if observation.seen.value == "desired" or observation.in_progress:
         return Outcome(OutcomeKind.SUCCEEDED, f"{observation.summary} Nothing was sent.")
+    # The observation has readings only if a restore point with this name already exists.
     if observation.readings:
         return rejected_outcome(f"{observation.summary} Nothing was sent. Choose another name.")
     path = f"{client.get_backups_path(access)}/restore-point"
@@ -48,15 +49,16 @@ def create_restore_point(access: ConnectionConfig, call: ActionCall, attempt: At
     if not response.ok:
         if "exist" in error_text.lower():
             return ambiguous_outcome(
-                f"Supabase answered {response.status}: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+                f"Supabase returned {response.status}: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
             )
-        return _classify_error(response, f"make the restore point {name}", error_text)
+        return _classify_error(response, f"create restore point {name}", error_text)
     if dig(response.json(), "name") != name:
         return ambiguous_outcome(
-            f"Supabase answered {response.status}, but not with the restore point {name}. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Supabase returned {response.status}, but the response did not include restore point {name}. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Supabase is making the restore point {name}.", status=response.status)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Supabase is creating restore point {name}.", status=response.status)
 
 
 def restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -69,13 +71,14 @@ def restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext)
         return _classify_error(response, operation, error_text)
     if error_text:
         return ambiguous_outcome(
-            f"Supabase answered {response.status}, but with “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Supabase returned {response.status} with an error: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
         )
     status = _wait_for_restore_start(access, attempt)
-    status_note = f" The project is {status}." if status else ""
+    status_note = f" Project status: {status}." if status else ""
     return Outcome(
         OutcomeKind.SUCCEEDED,
-        f"Supabase took the request to {operation}.{status_note} It cannot be reached until that has ended.",
+        f"Supabase accepted the request to {operation}.{status_note} The project is unavailable until the "
+        "restore finishes.",
         status=response.status,
         evidence={"status": status, **body},
     )
@@ -85,10 +88,10 @@ def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: 
     """Check the project status, the safety copy and the restore target. Raises if the restore cannot start."""
     status = str(read_restore_prerequisite(lambda: client.fetch_project(access))["status"])
     if status in TRANSIENT_STATUSES:
-        text = f"The project is {sanitise_text(status)} just now. Nothing was sent."
+        text = f"The project is currently {sanitise_text(status)}. Nothing was sent."
         raise RestoreNotReadyError(Outcome(OutcomeKind.RETRY_LATER, text, retryable=True))
     if not status.startswith("ACTIVE"):
-        text = f"{progress.describe_status(status)} Nothing was sent: a restore begins only on a project that is up."
+        text = f"{progress.describe_status(status)} Nothing was sent: only an active project can be restored."
         raise RestoreNotReadyError(rejected_outcome(text, needs_operator=True))
     copy_error = read_restore_prerequisite(lambda: limits.check_safety_copy(access, call.parameters, attempt))
     reasons = (
@@ -106,9 +109,9 @@ def _build_restore_request(call: ActionCall) -> tuple[str, dict[str, Any], str]:
         return "restore-pitr", body, f"restore the project to {limits.format_timestamp(target_time)}"
     if call.action == "restore_backup":
         backup_id = int(call.parameters["backup"])
-        return "restore", {"id": backup_id}, f"restore the project to the backup {backup_id}"
+        return "restore", {"id": backup_id}, f"restore the project from backup {backup_id}"
     name = call.parameters["name"]
-    return "undo", {"name": name}, f"take the project back to the restore point {name}"
+    return "undo", {"name": name}, f"restore the project to restore point {name}"
 
 
 def _wait_for_restore_start(access: ConnectionConfig, attempt: AttemptContext) -> str:
@@ -128,8 +131,8 @@ def _wait_for_restore_start(access: ConnectionConfig, attempt: AttemptContext) -
 def _classify_error(response: Response, operation: str, error_text: str) -> Outcome:
     if response.status == 402:
         text = (
-            f"Supabase's plan does not allow to {operation}: “{error_text}”. Nothing was changed. Upgrade, "
-            "or use a dump."
+            f"Could not {operation}: your Supabase plan does not allow it (“{error_text}”). Nothing was "
+            "changed. Upgrade the plan, or use a database dump."
         )
         return rejected_outcome(text, response=response)
     return classify_error_response(response, operation, error_text)

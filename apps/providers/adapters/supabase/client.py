@@ -57,7 +57,7 @@ def get_project_path(access: ConnectionConfig) -> str:
     """Return the API path of the connection's project. Raises ProviderError."""
     ref = str(access.settings.get("project_ref") or "").strip()
     if not re.fullmatch("[a-z]{20}", ref):
-        raise ProviderError("The project reference must be twenty lower-case letters, as in the project's address.")
+        raise ProviderError("The project reference must be the 20 lowercase letters from the project URL.")
     return f"/v1/projects/{ref}"
 
 
@@ -70,23 +70,23 @@ def fetch_project(access: ConnectionConfig) -> JsonObject:
     """Return the project with its `status`. Raises ProviderError."""
     body = get_json(access, get_project_path(access), "The project")
     if not isinstance(body, dict) or not isinstance(body.get("status"), str):
-        raise ProviderError("Supabase answered with something that is not a project with its status.")
+        raise ProviderError("Unexpected response from Supabase: expected a project with a status.")
     return body
 
 
 def fetch_backups(access: ConnectionConfig) -> BackupCatalog:
     """Return the daily backups and the recovery window. Raises ProviderError."""
-    body = get_json(access, get_backups_path(access), "The list of backups")
+    body = get_json(access, get_backups_path(access), "The backup list")
     rows = dig(body, "backups")
     if not isinstance(rows, list):
-        raise ProviderError("Supabase answered with something that is not a list of backups.")
+        raise ProviderError("Unexpected response from Supabase: expected a list of backups.")
     pitr_window = dig(body, "physical_backup_data")
     daily_backups = [
         DailyBackup(
-            _int_or_none(dig(row, "id")),
-            _parse_timestamp(dig(row, "inserted_at")),
-            str(dig(row, "status")),
-            _is_physical_backup(row),
+            number=_int_or_none(dig(row, "id")),
+            created_at=_parse_timestamp(dig(row, "inserted_at")),
+            status=str(dig(row, "status")),
+            physical=_is_physical_backup(row),
         )
         for row in rows
     ]
@@ -103,29 +103,29 @@ def fetch_restore_point(access: ConnectionConfig, name: str) -> RestorePoint | N
     if response.status == 404 and isinstance(response.json(), dict):
         return None  # a JSON 404 comes from the API, not from a proxy
     if not response.ok:
-        raise API.build_read_error(access, response, f"The restore point {name}")
+        raise API.build_read_error(access, response, f"Restore point {name}")
     body = response.json()
     rows = body if isinstance(body, list) else [body]
     match = next((row for row in rows if dig(row, "name") == name), None)
     if match is None and (rows == [] or rows == [None]):
         return None
     if not isinstance(dig(match, "status"), str):
-        raise ProviderError(f"Supabase answered with something that is not the restore point {name}.")
+        raise ProviderError(f"Unexpected response from Supabase: expected restore point {name}.")
     return RestorePoint(name, str(dig(match, "status")), _parse_timestamp(dig(match, "completed_on")))
 
 
 def fetch_service_health(access: ConnectionConfig, names: tuple[str, ...]) -> dict[str, tuple[str, str]]:
     """Return the status and error text of each requested service. Raises ProviderError."""
     query = "&".join(f"services={name}" for name in names)
-    body = get_json(access, f"{get_project_path(access)}/health?{query}", "The health of the project")
+    body = get_json(access, f"{get_project_path(access)}/health?{query}", "The project's health status")
     if not isinstance(body, list):
-        raise ProviderError("Supabase answered with something that is not the health of services.")
+        raise ProviderError("Unexpected response from Supabase: expected a list of service statuses.")
     health_by_service = {
         str(dig(service, "name")): (_parse_service_status(service), str(dig(service, "error") or ""))
         for service in body
     }
     if missing := [name for name in names if name not in health_by_service]:
-        raise ProviderError(f"Supabase did not tell how these services are: {', '.join(missing)}.")
+        raise ProviderError(f"Supabase did not return a status for these services: {', '.join(missing)}.")
     return {name: health_by_service[name] for name in names}
 
 
@@ -148,7 +148,7 @@ def run_read_only_query(access: ConnectionConfig, query: str) -> list[JsonObject
         raise API.build_read_error(access, response, "The database")
     body = response.json()
     if not isinstance(body, list) or not all(isinstance(row, dict) for row in body):
-        raise ProviderError("Supabase answered with something that is not the rows of a query.")
+        raise ProviderError("Unexpected response from Supabase: expected query rows.")
     return body
 
 

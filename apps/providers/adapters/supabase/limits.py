@@ -15,7 +15,9 @@ MAX_POINT_NAME_LENGTH = 20  # per the API specification
 RUN_SUFFIX_LENGTH = 6  # characters taken from the run ID
 MAX_CLOCK_SKEW = timedelta(minutes=1)
 STUCK_MINUTES = 30  # after this long, Supabase's dashboard offers support for a restoring project
-CONTACT_SUPPORT_MESSAGE = f"If it stays so for more than {STUCK_MINUTES} minutes, ask Supabase ({client.SUPPORT_URL})."
+CONTACT_SUPPORT_MESSAGE = (
+    f"If this lasts more than {STUCK_MINUTES} minutes, contact Supabase support ({client.SUPPORT_URL})."
+)
 
 
 def format_timestamp(timestamp: datetime) -> str:
@@ -33,17 +35,16 @@ def validate_target_time(backup_catalog: BackupCatalog, target_time: datetime) -
     """Return the reasons the project cannot be restored to this time."""
     if not backup_catalog.pitr_enabled:
         return [
-            "Point-in-time recovery is not on for this project: it is an add-on of the paid plans. Restore one of "
-            "the daily backups with “restore_backup” instead."
+            "Point-in-time recovery, a paid add-on, is not enabled for this project. Use “restore_backup” to "
+            "restore a daily backup instead."
         ]
     if backup_catalog.earliest is None or backup_catalog.latest is None:
-        return ["Supabase does not tell from when to when this project can be restored; ask it before you go on."]
+        return ["Supabase did not return this project's restore window. Contact Supabase support before continuing."]
     if backup_catalog.earliest <= target_time <= backup_catalog.latest:
         return []
     return [
-        f"{format_timestamp(target_time)} is outside of what Supabase can restore just now: "
-        f"from {format_timestamp(backup_catalog.earliest)} to "
-        f"{format_timestamp(backup_catalog.latest)}."
+        f"{format_timestamp(target_time)} is outside the restore window "
+        f"({format_timestamp(backup_catalog.earliest)} to {format_timestamp(backup_catalog.latest)})."
     ]
 
 
@@ -55,12 +56,15 @@ def validate_backup(backup_catalog: BackupCatalog, backup_id: Any) -> list[str]:
             str(candidate.number) for candidate in backup_catalog.daily_backups if candidate.number is not None
         )
         return [
-            f"Supabase lists no backup {backup_id}. " + (f"It lists: {known_ids}." if known_ids else "It lists none.")
+            f"Backup {backup_id} not found in Supabase. "
+            + (f"Available backups: {known_ids}." if known_ids else "No backups are available.")
         ]
     if backup.status != "COMPLETED":
-        return [f"The backup {backup_id} is {backup.status}, not COMPLETED."]
+        return [f"Backup {backup_id} is {backup.status}, not COMPLETED."]
     return (
-        [] if backup.physical else [f"The backup {backup_id} is no physical one; restore it in Supabase's own pages."]
+        []
+        if backup.physical
+        else [f"Backup {backup_id} is not a physical backup. Restore it from the Supabase dashboard."]
     )
 
 
@@ -69,8 +73,8 @@ def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[
     if call.action == "restore_to_point":
         point = client.fetch_restore_point(access, call.parameters["name"])
         if point is None:
-            return [f"Supabase knows no restore point “{call.parameters['name']}” of this project."]
-        return [] if point.status == "AVAILABLE" else [f"The restore point {point.name} is {point.status}."]
+            return [f"Restore point “{call.parameters['name']}” not found in this Supabase project."]
+        return [] if point.status == "AVAILABLE" else [f"Restore point {point.name} is {point.status}."]
     backup_catalog = client.fetch_backups(access)
     if call.action == "restore_backup":
         return validate_backup(backup_catalog, call.parameters["backup"])
@@ -82,8 +86,8 @@ def validate_copy_parameters(parameters: Mapping[str, Any]) -> str:
     name = str(parameters.get("restore_point") or "").strip()
     if bool(name) is bool(parameters.get("copy_made_by_hand")):
         return (
-            "Say which copy is kept first: the name of a “restore_point” that an earlier step makes, or "
-            "“copy_made_by_hand”: true where a person has made a dump."
+            "Specify one safety copy: a “restore_point” created by an earlier step, or “copy_made_by_hand”: "
+            "true if a dump was taken manually."
         )
     return validate_point_name(name) if name else ""
 
@@ -91,7 +95,7 @@ def validate_copy_parameters(parameters: Mapping[str, Any]) -> str:
 def validate_point_name(name: str) -> str:
     """Return an error message if the restore point name is invalid, otherwise an empty string."""
     if name != name.strip() or not name or len(name) > MAX_POINT_NAME_LENGTH or not name.isprintable():
-        return f"“{name[:60]}” cannot name a restore point: give 1 to {MAX_POINT_NAME_LENGTH} characters."
+        return f"Invalid restore point name “{name[:60]}”: expected 1 to {MAX_POINT_NAME_LENGTH} characters."
     return ""
 
 
@@ -112,9 +116,9 @@ def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, Any], a
     name = get_run_point_name(str(parameters["restore_point"]), attempt)
     point = client.fetch_restore_point(access, name)
     if point is None:
-        return f"The restore point {name} is not there. Make it first with “create_restore_point”."
+        return f"Restore point {name} not found. Create it first with “create_restore_point”."
     if point.status != "AVAILABLE":
-        return f"The restore point {name} is {point.status}, not AVAILABLE."
+        return f"Restore point {name} is {point.status}, not AVAILABLE."
     return ""
 
 

@@ -9,8 +9,8 @@ from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Destructi
 from rollback_portal.sdk.shared.database_restores import format_compact_duration
 
 RESTORE_CAVEATS_MESSAGE = (
-    "The project cannot be reached while it is restored. Files in Storage, secrets, Edge Functions and the passwords "
-    "of roles made by hand are not part of it."
+    "The project is unavailable during the restore. Storage files, secrets, Edge Functions and custom role "
+    "passwords are not restored."
 )
 
 
@@ -29,13 +29,13 @@ def build_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePrev
 
 
 def _describe_data_loss(lost_from: datetime | None, now: datetime) -> str:
-    subject = "Everything that was written to the project's database"
+    subject = "All data written to the project's database"
     if lost_from is None:
-        return f"{subject} after the chosen moment; Supabase does not tell when that was."
+        return f"{subject} after the selected restore point. Supabase did not report its time."
     duration = format_compact_duration((now - lost_from).total_seconds())
     return (
-        f"{subject} since {limits.format_timestamp(lost_from)}: {duration} up to now, "
-        "and what is written until the restore begins."
+        f"{subject} since {limits.format_timestamp(lost_from)} ({duration} so far), including writes until "
+        "the restore starts."
     )
 
 
@@ -44,7 +44,7 @@ def _describe_recovery_window(access: ConnectionConfig) -> str:
     if not (backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest):
         return ""
     return (
-        f"Supabase can go back to any moment from {limits.format_timestamp(backup_catalog.earliest)} to "
+        f"Restore window: {limits.format_timestamp(backup_catalog.earliest)} to "
         f"{limits.format_timestamp(backup_catalog.latest)}. "
     )
 
@@ -52,11 +52,14 @@ def _describe_recovery_window(access: ConnectionConfig) -> str:
 def _describe_safety_copy(call: ActionCall) -> str:
     name = call.parameters.get("restore_point")
     if not name:
-        return "None by the portal: a person says that a dump was made by hand (supabase db dump) before this step."
+        return (
+            "None created by the portal. The plan states that a dump (supabase db dump) was taken manually "
+            "before this step."
+        )
     return (
-        f"The restore point {name} at Supabase: an earlier step of this run must make it, and without it nothing is "
-        "sent. Supabase does not say whether it can still be reached after a restore to an earlier time: make a dump "
-        "as well where the data counts."
+        f"Supabase restore point {name}, which an earlier step in this run must create. The restore does not "
+        "start without it. Supabase does not guarantee that it remains usable after a restore to an earlier "
+        "time, so also take a dump of important data."
     )
 
 
@@ -64,4 +67,4 @@ def _validate_project_status(access: ConnectionConfig) -> list[str]:
     status = str(client.fetch_project(access)["status"])
     if status.startswith("ACTIVE"):
         return []
-    return [f"The project is {status}; a restore begins only on a project that is up."]
+    return [f"The project is {status}. Only an active project can be restored."]

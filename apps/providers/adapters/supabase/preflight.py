@@ -9,8 +9,8 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 RETENTION_BY_PLAN = {"pro": "7 days", "team": "14 days", "enterprise": "up to 30 days"}
 PERMISSIONS_MESSAGE = (
-    "Supabase tells only when it is used whether the token may restore; a scoped token needs project_admin_read, "
-    "backups_read, backups_write and database_read. It does not tell when the token expires."
+    "The token's restore permission and expiry date cannot be checked in advance. A scoped token requires "
+    "project_admin_read, backups_read, backups_write and database_read."
 )
 
 
@@ -18,14 +18,14 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Never raises."""
     token = str(access.credentials.get("access_token") or "")
     if token.startswith(("eyJ", "sb_secret_", "sb_publishable_")):
-        text = "This is a key of the project's own API. The Management API needs an access token of an account (sbp_…)."
+        text = "Project API keys are not supported. Use a personal access token (sbp_…) for the Management API."
         return [Finding("error", text, "token")]
     try:
         project = client.fetch_project(access)
     except ProviderError as error:
-        return [Finding("error", f"{error} Look at the access token and the project reference.", "project")]
+        return [Finding("error", f"{error} Check the access token and project reference.", "project")]
     name, region = sanitise_text(project.get("name")), sanitise_text(project.get("region"))
-    results = [Finding("ok", f"Signed in; the project {name} is there, in {region}.", "project")]
+    results = [Finding("ok", f"Authenticated. Found project {name} in {region}.", "project")]
     results += [
         _check_status(str(project["status"])),
         Finding("ok", PERMISSIONS_MESSAGE, "rights"),
@@ -57,27 +57,29 @@ def _check_plan(access: ConnectionConfig, project: client.JsonObject) -> list[Fi
         return []  # a scoped token may lack access; the backup check suffices
     plan = sanitise_text(dig(body, "plan"))
     if plan == "free":
-        text = "The Free plan has no backups that can be restored. Make dumps (supabase db dump), or upgrade."
+        text = (
+            "The Free plan does not include restorable backups. Take dumps with supabase db dump, or upgrade the plan."
+        )
         return [Finding("error", text, "plan")]
-    retention_note = f"; daily backups are kept for {RETENTION_BY_PLAN[plan]}" if plan in RETENTION_BY_PLAN else ""
-    return [Finding("ok", f"The plan is {plan}{retention_note}.", "plan")] if plan else []
+    retention_note = f"; daily backups are retained for {RETENTION_BY_PLAN[plan]}" if plan in RETENTION_BY_PLAN else ""
+    return [Finding("ok", f"Supabase plan: {plan}{retention_note}.", "plan")] if plan else []
 
 
 def _check_backups(access: ConnectionConfig) -> list[Finding]:
     backup_catalog = client.fetch_backups(access)
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
-    latest_note = f" The newest is {_describe_backup(completed_backups[0])}." if completed_backups else ""
+    latest_note = f" Latest: {_describe_backup(completed_backups[0])}." if completed_backups else ""
     level = "ok" if completed_backups or backup_catalog.pitr_enabled else "error"
-    results = [Finding(level, f"{len(completed_backups)} daily backups can be restored.{latest_note}", "backups")]
+    results = [Finding(level, f"{len(completed_backups)} daily backups available.{latest_note}", "backups")]
     if not backup_catalog.pitr_enabled:
-        text = "Point-in-time recovery is not on: only a whole daily backup can be restored, so up to a day is lost."
+        text = "Point-in-time recovery is disabled. Restoring a daily backup can lose up to a day of data."
         return [*results, Finding("warning", text, "pitr")]
     if not (backup_catalog.earliest and backup_catalog.latest):
-        text = "Point-in-time recovery is on, but Supabase does not tell from when to when."
+        text = "Point-in-time recovery is enabled, but Supabase did not return the restore window."
         return [*results, Finding("warning", text, "pitr")]
     text = (
-        f"Any moment from {limits.format_timestamp(backup_catalog.earliest)} to "
-        f"{limits.format_timestamp(backup_catalog.latest)} can be restored."
+        f"Restore window: {limits.format_timestamp(backup_catalog.earliest)} to "
+        f"{limits.format_timestamp(backup_catalog.latest)}."
     )
     return [*results, Finding("ok", text, "pitr")]
 
@@ -86,11 +88,11 @@ def _check_restore_points(access: ConnectionConfig) -> list[Finding]:
     try:
         client.fetch_restore_point(access, "rollback-portal")
     except AccessDeniedError:
-        text = "This account or token may not use restore points. A copy has to be made by hand before a restore."
+        text = "Restore points are not available for this account or token. Take a manual backup before restoring."
         return [Finding("warning", text, "restore-points")]
-    return [Finding("ok", "Restore points can be read.", "restore-points")]
+    return [Finding("ok", "Restore points are accessible.", "restore-points")]
 
 
 def _describe_backup(backup: client.DailyBackup) -> str:
-    created_text = limits.format_timestamp(backup.created_at) if backup.created_at else "of an unknown time"
+    created_text = limits.format_timestamp(backup.created_at) if backup.created_at else "time unknown"
     return f"{backup.number} ({created_text})" if backup.number is not None else created_text

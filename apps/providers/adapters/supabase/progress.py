@@ -19,9 +19,9 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import sanitise_text
 
 FAILURE_MESSAGES = {
-    "RESTORE_FAILED": "Supabase says that the restore failed",
-    "INIT_FAILED": "Supabase says that the project could not be started",
-    "REMOVED": "Supabase says that the project was removed",
+    "RESTORE_FAILED": "Supabase reports that the restore failed",
+    "INIT_FAILED": "Supabase reports that the project failed to start",
+    "REMOVED": "Supabase reports that the project was removed",
 }
 DATABASE_SERVICES = ("db",)
 
@@ -29,7 +29,7 @@ DATABASE_SERVICES = ("db",)
 def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
     """Report the project status, which does not reveal whether this particular restore ran."""
     status = sanitise_text(client.fetch_project(access)["status"])
-    text = f"The project is {status}; Supabase does not tell which restore was made."
+    text = f"The project is {status}. Supabase does not report which restore was applied."
     return Observation(
         ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=bool(attempt) and status == "RESTORING"
     )
@@ -41,19 +41,19 @@ def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt
     baseline = attempt.baseline_readings if attempt else None
     point = client.fetch_restore_point(access, name)
     if point is None:
-        return Observation(ObservedState.OTHER, f"There is no restore point {name} yet.", identity)
+        return Observation(ObservedState.OTHER, f"Restore point {name} does not exist yet.", identity)
     readings = {"status": point.status}
     if baseline is None or "status" in baseline:
-        text = f"The restore point {name} was there before this step, so it lacks what was written since."
+        text = f"Restore point {name} predates this step and does not include later writes."
         return Observation(ObservedState.OTHER, text, identity, readings)
     if point.status == "PENDING":
-        text = f"Supabase is making the restore point {name} just now."
+        text = f"Supabase is creating restore point {name}."
         return Observation(ObservedState.OTHER, text, identity, readings, in_progress=True)
     if point.status != "AVAILABLE":
         return Observation(
-            ObservedState.OTHER, f"The restore point {name} is {sanitise_text(point.status)}.", identity, readings
+            ObservedState.OTHER, f"Restore point {name} is {sanitise_text(point.status)}.", identity, readings
         )
-    return Observation(ObservedState.DESIRED, f"The restore point {name} is there.", identity, readings)
+    return Observation(ObservedState.DESIRED, f"Restore point {name} is available.", identity, readings)
 
 
 def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -69,27 +69,26 @@ def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptC
     project_line = ("done", "project: ACTIVE_HEALTHY")
     if database_status != "ACTIVE_HEALTHY":
         text = (
-            f"The project is up, but its database is {sanitise_text(database_status)}. {limits.CONTACT_SUPPORT_MESSAGE}"
+            f"The project is active, but its database is {sanitise_text(database_status)}. "
+            f"{limits.CONTACT_SUPPORT_MESSAGE}"
         )
         return Verification(
             VerificationStatus.NOT_YET,
             text,
             (project_line, ("running", f"database: {sanitise_text(error or database_status)}")),
         )
-    started_at, earliest_restart = (
-        client.fetch_postgres_start_time(access),
-        limits.get_earliest_restart_time(access, call, attempt),
-    )
+    started_at = client.fetch_postgres_start_time(access)
+    earliest_restart = limits.get_earliest_restart_time(access, call, attempt)
     if started_at and earliest_restart and started_at < earliest_restart:
         text = (
-            "Supabase took the restore, but has not begun: "
-            f"Postgres runs since {limits.format_timestamp(started_at)}. {limits.CONTACT_SUPPORT_MESSAGE}"
+            "Supabase accepted the restore but has not started it: Postgres has been running since "
+            f"{limits.format_timestamp(started_at)}. {limits.CONTACT_SUPPORT_MESSAGE}"
         )
         return Verification(VerificationStatus.NOT_YET, text, (("running", text),))
     lines = [project_line, ("done", "database: ACTIVE_HEALTHY")]
     if started_at:
-        lines.append(("done", f"Postgres runs since {limits.format_timestamp(started_at)}"))
-    return Verification(VerificationStatus.SATISFIED, "The project is up again after its restore.", tuple(lines))
+        lines.append(("done", f"Postgres started at {limits.format_timestamp(started_at)}"))
+    return Verification(VerificationStatus.SATISFIED, "The project is healthy after the restore.", tuple(lines))
 
 
 def verify_restore_point(observation: Observation) -> Verification:
@@ -109,13 +108,14 @@ def describe_status(status: str) -> str:
     """Describe an unhealthy project status and when to contact Supabase support."""
     if status in FAILURE_MESSAGES:
         return (
-            f"{FAILURE_MESSAGES[status]} ({status}); it may be out of reach. Ask Supabase now ({client.SUPPORT_URL})."
+            f"{FAILURE_MESSAGES[status]} ({status}). The project may be unavailable. Contact Supabase support "
+            f"now ({client.SUPPORT_URL})."
         )
     if status == "RESTORING":
         return (
-            "Supabase is restoring the project; it cannot be reached and must not be interrupted. "
-            f"{limits.CONTACT_SUPPORT_MESSAGE}"
+            "Supabase is restoring the project, which is unavailable until then. Do not interrupt the "
+            f"restore. {limits.CONTACT_SUPPORT_MESSAGE}"
         )
     if status == "INACTIVE":
-        return "The project is paused. Wake it in Supabase's own pages."
+        return "The project is paused. Resume it in the Supabase dashboard."
     return f"The project is {sanitise_text(status)}, not yet ACTIVE_HEALTHY. {limits.CONTACT_SUPPORT_MESSAGE}"

@@ -35,26 +35,26 @@ from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError
 SAFETY_COPY_PARAMETERS = (
     Parameter(
         "restore_point",
-        "Restore point kept before",
+        "Safety restore point",
         required=False,
-        help="Name of the restore point that an earlier step makes. Without it nothing is sent.",
+        help="The name of a restore point created by an earlier step. The restore does not start without it.",
     ),
     Parameter(
         "copy_made_by_hand",
-        "A copy was made by hand",
+        "Manual backup taken",
         kind="yes_no",
         required=False,
-        help="Instead of a restore point: a person has made a dump before this step.",
+        help="Select if a dump was taken before this step, instead of a restore point.",
     ),
 )
-POINT_NAME = Parameter("name", "Restore point", help=f"At most {limits.MAX_POINT_NAME_LENGTH} characters.")
+POINT_NAME = Parameter("name", "Restore point", help=f"Up to {limits.MAX_POINT_NAME_LENGTH} characters.")
 CREATE_POINT = Action(
     name="create_restore_point",
-    title="Keep a restore point",
+    title="Create a restore point",
     parameters=(POINT_NAME,),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="A restore point changes nothing; it goes away with the backups that it belongs to.",
+    undo="No undo needed. A restore point expires with its backups.",
     usual_seconds=15,
     gives_up_seconds=600,
     settle_seconds=5,
@@ -63,33 +63,33 @@ CREATE_POINT = Action(
 )
 RESTORE_TO_TIME = Action(
     name="restore_to_time",
-    title="Restore the database to a time",
-    parameters=(Parameter("time", "Time", kind="time", help="To the second."), *SAFETY_COPY_PARAMETERS),
+    title="Restore the database to a point in time",
+    parameters=(Parameter("time", "Time", kind="time", help="Accurate to the second."), *SAFETY_COPY_PARAMETERS),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="Go back with “restore_to_point” to the point that was kept, if Supabase still has it, or load the dump.",
+    undo="Use “restore_to_point” with the safety restore point if it is still available, or load the dump.",
     usual_seconds=1200,
     gives_up_seconds=2400,
     settle_seconds=10,
     interruptible=False,
-    lost="Everything that was written to the database after the time it is restored to.",
+    lost="All data written to the database after the target time.",
 )
 RESTORE_BACKUP = replace(
     RESTORE_TO_TIME,
     name="restore_backup",
     title="Restore a daily backup",
     parameters=(
-        Parameter("backup", "Backup", kind="number", help="Its id, as Supabase lists it.", is_backup=True),
+        Parameter("backup", "Backup", kind="number", help="The backup ID in Supabase.", is_backup=True),
         *SAFETY_COPY_PARAMETERS,
     ),
-    lost="Everything that was written to the database after the backup was made.",
+    lost="All data written to the database after the backup was taken.",
 )
 RESTORE_TO_POINT = replace(
     RESTORE_TO_TIME,
     name="restore_to_point",
-    title="Go back to a restore point",
+    title="Restore the database to a restore point",
     parameters=(POINT_NAME, *SAFETY_COPY_PARAMETERS),
-    lost="Everything that was written to the database after the restore point was made.",
+    lost="All data written to the database after the restore point was created.",
 )
 
 
@@ -103,12 +103,16 @@ class Supabase(Provider):
         Field(
             "project_ref",
             "Project reference",
-            help="The twenty letters in the project's address.",
+            help="The 20-letter ID in the project URL.",
             placeholder="abcdefghijklmnopqrst",
         ),
     )
     credentials = (
-        Field("access_token", "Access token", help="Of an account (sbp_…), best scoped to backups and this project."),
+        Field(
+            "access_token",
+            "Access token",
+            help="A personal access token (sbp_…), ideally scoped to this project's backups.",
+        ),
     )
     actions = (CREATE_POINT, RESTORE_TO_TIME, RESTORE_BACKUP, RESTORE_TO_POINT)
     checks = verification.CHECKS
@@ -133,7 +137,7 @@ class Supabase(Provider):
         if not float(call.parameters.get("backup", 0)).is_integer():
             return ("“backup” must be a whole number.",)
         if "name" in call.parameters and call.parameters["name"] == call.parameters.get("restore_point"):
-            return ("The restore point to keep must be another one than that to go back to.",)
+            return ("The safety restore point must differ from the target restore point.",)
         return ()
 
     def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
@@ -196,9 +200,9 @@ class Supabase(Provider):
         if self.action(call.action).risk is not Risk.DESTRUCTIVE:
             return ()
         return (
-            "Files in Supabase Storage stay as they are: only the database is restored, so rows and files may differ.",
-            "Secrets, Edge Functions and settings of the project stay as they are.",
-            "Passwords of roles made by hand are not in a daily backup: set them again.",
+            "Supabase Storage files are not restored, so they may no longer match the database.",
+            "Secrets, Edge Functions and project settings are not affected.",
+            "Daily backups do not include custom role passwords. Reset them after the restore.",
         )
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:

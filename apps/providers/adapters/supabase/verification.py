@@ -14,24 +14,24 @@ KNOWN_SERVICES = (*DEFAULT_SERVICES, "db_postgres_user", "pg_bouncer")
 MAX_LISTED_BACKUPS = 10
 HEALTH = Check(
     "health",
-    "Every service of the project is healthy",
+    "Check service health",
     (
         Parameter(
             "services",
             "Services",
             kind="list",
             required=False,
-            help=f"Of {', '.join(KNOWN_SERVICES)}; empty for the usual.",
+            help=f"Any of {', '.join(KNOWN_SERVICES)}. Leave empty to check the default services.",
         ),
     ),
 )
-PROJECT_ACTIVE = Check("project_active", "The project is up and not being restored")
+PROJECT_ACTIVE = Check("project_active", "Check that the project is active")
 BACKUPS = Check(
     "backups",
-    "There are backups that can be restored",
-    (Parameter("newer_than_hours", "Newest not older than (hours)", kind="number", required=False),),
+    "Check for restorable backups",
+    (Parameter("newer_than_hours", "Maximum backup age (hours)", kind="number", required=False),),
 )
-RESTORE_WINDOW = Check("restore_window", "A time can be restored", (Parameter("time", "Time", kind="time"),))
+RESTORE_WINDOW = Check("restore_window", "Check the restore window", (Parameter("time", "Time", kind="time"),))
 CHECKS = (HEALTH, PROJECT_ACTIVE, BACKUPS, RESTORE_WINDOW, *migration_tables.MIGRATION_CHECKS)
 
 
@@ -39,7 +39,8 @@ def validate_services(call: ActionCall) -> str:
     """Return an error message if the call names an unknown service, otherwise an empty string."""
     unknown_names = [name for name in call.parameters.get("services") or () if name not in KNOWN_SERVICES]
     return (
-        f"Supabase has no service {', '.join(map(sanitise_text, unknown_names))}; it has {', '.join(KNOWN_SERVICES)}."
+        f"Unknown Supabase service: {', '.join(map(sanitise_text, unknown_names))}. Valid services: "
+        f"{', '.join(KNOWN_SERVICES)}."
         if unknown_names
         else ""
     )
@@ -79,55 +80,44 @@ def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResu
     )
     unhealthy = [name for name, (status, _) in health_by_service.items() if status != "ACTIVE_HEALTHY"]
     text = (
-        f"Not healthy: {', '.join(unhealthy)}." if unhealthy else f"All {len(health_by_service)} services are healthy."
+        f"Unhealthy services: {', '.join(unhealthy)}."
+        if unhealthy
+        else f"All {len(health_by_service)} services are healthy."
     )
     return CheckResult(not unhealthy, text, lines, as_of=datetime.now(UTC))
 
 
 def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
+    """Pass if a daily backup or recovery window exists and the latest is no older than `max_age_hours`."""
     completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
     lines = [
         ("done", f"{backup.number}: {_format_backup_time(backup)}{'' if backup.physical else ', logical'}")
         for backup in completed_backups[:MAX_LISTED_BACKUPS]
     ]
-    latest_at = max(
-        (
-            timestamp
-            for timestamp in (backup_catalog.latest, completed_backups[0].created_at if completed_backups else None)
-            if timestamp
-        ),
-        default=None,
-    )
+    latest_daily_at = completed_backups[0].created_at if completed_backups else None
+    latest_at = max(filter(None, (backup_catalog.latest, latest_daily_at)), default=None)
     if backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest:
-        lines.insert(
-            0,
-            (
-                "done",
-                (
-                    f"any moment from {limits.format_timestamp(backup_catalog.earliest)} to "
-                    f"{limits.format_timestamp(backup_catalog.latest)}"
-                ),
-            ),
-        )
+        earliest, latest = map(limits.format_timestamp, (backup_catalog.earliest, backup_catalog.latest))
+        lines.insert(0, ("done", f"restore window: {earliest} to {latest}"))
     if not lines:
-        return _build_result(False, "Supabase lists no backup that can be restored.")
+        return _build_result(False, "No restorable backups found in Supabase.")
     if max_age_hours is not None and (
         latest_at is None or datetime.now(UTC) - latest_at > timedelta(hours=max_age_hours)
     ):
         text = (
-            f"The newest is {limits.format_timestamp(latest_at) if latest_at else 'of an unknown time'}, "
-            f"older than {max_age_hours:g} hours."
+            f"No backup from the last {max_age_hours:g} hours. Latest: "
+            f"{limits.format_timestamp(latest_at) if latest_at else 'time unknown'}."
         )
         return CheckResult(False, text, (("failed", text), *lines), as_of=datetime.now(UTC))
     text = (
-        f"{len(completed_backups)} daily backups can be restored; "
-        f"point-in-time recovery is {'on' if backup_catalog.pitr_enabled else 'off'}."
+        f"{len(completed_backups)} daily backups available. Point-in-time recovery is "
+        f"{'on' if backup_catalog.pitr_enabled else 'off'}."
     )
     return CheckResult(True, text, tuple(lines), as_of=datetime.now(UTC))
 
 
 def _format_backup_time(backup: client.DailyBackup) -> str:
-    return limits.format_timestamp(backup.created_at) if backup.created_at else "of an unknown time"
+    return limits.format_timestamp(backup.created_at) if backup.created_at else "time unknown"
 
 
 def _format_error_suffix(error: str) -> str:

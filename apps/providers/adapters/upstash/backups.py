@@ -64,7 +64,7 @@ def validate_name(name: str) -> str:
     return (
         ""
         if _BACKUP_NAME_RE.match(name)
-        else f"“{sanitise_text(name)}” cannot name a backup: use letters, digits, “.”, “_” and “-”."
+        else f"Invalid backup name “{sanitise_text(name)}”: use letters, digits, “.”, “_” and “-”."
     )
 
 
@@ -80,8 +80,12 @@ def observe_backup(access: ConnectionConfig, requested_name: str, attempt: Attem
     name = get_step_backup_name(requested_name, attempt)
     state = next((dig(backup, "state") for backup in _list_backups(access) if dig(backup, "name") == name), "none")
     if state == "completed":
-        return Observation(ObservedState.DESIRED, f"The backup “{name}” is there.", {"backup": state})
-    text = f"The backup “{name}” is {sanitise_text(state)}." if state != "none" else f"There is no backup “{name}” yet."
+        return Observation(ObservedState.DESIRED, f"Backup “{name}” is complete.", {"backup": state})
+    text = (
+        f"Backup “{name}” has status {sanitise_text(state)}."
+        if state != "none"
+        else f"Backup “{name}” does not exist yet."
+    )
     return Observation(ObservedState.OTHER, text, {"backup": state}, in_progress=state == "pending")
 
 
@@ -94,12 +98,14 @@ def create_backup(access: ConnectionConfig, attempt: AttemptContext, requested_n
         error_text = API.extract_error_text(access, response)
         if "maintenance mode" in error_text.lower():
             return retry_later_outcome(
-                f"Upstash says “{error_text}”. Nothing was changed; it is tried again.", response, 30.0
+                f"Upstash returned “{error_text}”. Nothing was changed. The request will be retried.",
+                response,
+                default_delay=30.0,
             )
-        return classify_error_response(response, "make a backup", error_text)
+        return classify_error_response(response, "create a backup", error_text)
     if response.json() != "OK":
-        return ambiguous_outcome(f"Upstash answered {response.status}, but did not confirm the backup.", response)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Upstash makes the backup “{name}”.", status=response.status)
+        return ambiguous_outcome(f"Upstash returned {response.status} but did not confirm the backup.", response)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Upstash is creating backup “{name}”.", status=response.status)
 
 
 def find_latest(access: ConnectionConfig, name_contains: str = "") -> tuple[str, datetime] | None:
@@ -123,23 +129,20 @@ def check_run_backup(access: ConnectionConfig, attempt: AttemptContext) -> str:
     if latest and datetime.now(UTC) - latest[1] <= MAX_BACKUP_AGE:
         return ""
     minutes = MAX_BACKUP_AGE.total_seconds() / 60
-    return f"This run has made no backup in the last {minutes:g} minutes to come back to; let “backup” make one first."
+    return f"This run has not taken a backup in the last {minutes:g} minutes. Run “backup” first."
 
 
 def describe_safety_copy(access: ConnectionConfig) -> str:
     """Describe the backup situation for the preview of a flush. Raises ProviderError."""
     if not is_configured(access):
         return (
-            "None: the REST interface keeps no copy, and the connection has no management key. "
-            "Make a backup in the Upstash console first if it is needed."
+            "None: backups require a management API key. If you need one, create a backup in the Upstash console first."
         )
     latest = find_latest(access)
     latest_text = (
-        f"the newest is “{sanitise_text(latest[0])}” of {latest[1]:%Y-%m-%d %H:%M} UTC"
-        if latest
-        else "there is none yet"
+        f"latest: “{sanitise_text(latest[0])}”, {latest[1]:%Y-%m-%d %H:%M} UTC" if latest else "no backups yet"
     )
-    return f"A backup that an earlier step of this run makes ({latest_text}); nothing is flushed without it."
+    return f"A backup taken by an earlier step in this run ({latest_text}). The flush does not start without one."
 
 
 def get_data_loss_window(access: ConnectionConfig) -> tuple[datetime | None, datetime | None]:
@@ -151,13 +154,15 @@ def get_data_loss_window(access: ConnectionConfig) -> tuple[datetime | None, dat
 def get_database_id(access: ConnectionConfig) -> str:
     """Return the configured database ID, or look it up by token or hostname. Raises ProviderError."""
     if configured_id := access.settings.get("database_id", ""):
-        return quote_path_segment(configured_id, "a database")
+        return quote_path_segment(configured_id, "a database ID")
     host, token = (urlsplit(access.base_url).hostname or "").lower(), access.credentials.get("rest_token")
-    for database in _fetch_list(access, "/v2/redis/databases", "The databases"):
+    for database in _fetch_list(access, "/v2/redis/databases", "The database list"):
         hostnames = {str(dig(database, "endpoint") or ""), f"{dig(database, 'endpoint')}.upstash.io"}
         if (token and dig(database, "rest_token") == token) or host in hostnames:
-            return quote_path_segment(dig(database, "database_id"), "a database")
-    raise ProviderError("The account has no database with this address: enter its id in the connection.")
+            return quote_path_segment(dig(database, "database_id"), "a database ID")
+    raise ProviderError(
+        "No database with this URL found in the Upstash account. Add the database ID to the connection."
+    )
 
 
 def fetch_database(access: ConnectionConfig) -> dict[str, Any]:
@@ -174,7 +179,7 @@ def _get_run_tag(attempt: AttemptContext) -> str:
 
 
 def _list_backups(access: ConnectionConfig) -> list[Any]:
-    return _fetch_list(access, f"/v2/redis/list-backup/{get_database_id(access)}", "The backups")
+    return _fetch_list(access, f"/v2/redis/list-backup/{get_database_id(access)}", "The backup list")
 
 
 def _fetch_list(access: ConnectionConfig, path: str, subject: str) -> list[Any]:

@@ -39,7 +39,7 @@ def run_read_command(access: ConnectionConfig, *command: str) -> Any:
     headers = {SYNC_TOKEN_HEADER: _sync_tokens[access.base_url]} if access.base_url in _sync_tokens else {}
     response = API.read(access, "", method="POST", body=list(command), shown=_format_for_log(command), headers=headers)
     if not response.ok or "result" not in (body := response.json()):
-        raise API.build_read_error(access, response, f"The answer to {command[0]}")
+        raise API.build_read_error(access, response, f"The result of {command[0]}")
     return body["result"]
 
 
@@ -66,7 +66,7 @@ def scan_keys(access: ConnectionConfig, prefix: str, deadline: float) -> Iterato
         result = run_read_command(access, "SCAN", cursor, "MATCH", pattern, "COUNT", str(SCAN_COUNT))
         keys = dig(result, 1)
         if dig(result, 0) is None or not isinstance(keys, list):
-            raise ProviderError("Upstash answered SCAN with something that is not a cursor and a list of keys.")
+            raise ProviderError("Unexpected SCAN response from Upstash: expected a cursor and a list of keys.")
         new_keys = [key for key in keys if isinstance(key, str) and key.startswith(prefix) and key not in seen_keys]
         seen_keys.update(new_keys)
         if new_keys:
@@ -75,10 +75,10 @@ def scan_keys(access: ConnectionConfig, prefix: str, deadline: float) -> Iterato
         if cursor == "0":
             return
         if time.monotonic() > deadline:
-            raise ScanTimeoutError("The database holds more keys than could be looked through in time.")
+            raise ScanTimeoutError("Timed out scanning the database because it has too many keys.")
 
 
 def _format_for_log(command: tuple[str, ...]) -> str:
-    if len(command) > 6:
+    if len(command) > 6:  # longer than a SCAN, so the arguments are keys to delete
         return f"/ {command[0]} ({len(command) - 1} keys)"
     return f"/ {sanitise_text(' '.join(command))[:MAX_LOGGED_COMMAND_LENGTH]}"

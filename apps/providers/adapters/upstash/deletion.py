@@ -44,7 +44,7 @@ def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: 
             for keys in _rebatch(scan_keys(access, prefix, deadline)):
                 deleted_per_pass[-1] += _unlink_keys(access, attempt, keys)
                 if time.monotonic() > deadline:
-                    raise ScanTimeoutError("The time for one attempt is over.")
+                    raise ScanTimeoutError("The attempt timed out.")
             if not deleted_per_pass[-1]:
                 return _build_success_outcome(prefix, sum(deleted_per_pass))
     except _DeletionAbortedError as aborted:
@@ -56,8 +56,7 @@ def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: 
     if deleted_per_pass[-1] < deleted_per_pass[0]:
         return _build_success_outcome(prefix, sum(deleted_per_pass))
     text = (
-        f"Upstash confirms that keys with “{prefix}” were deleted, but as many are there again. "
-        f"{UNKNOWN_EFFECT_MESSAGE}"
+        f"Upstash deleted keys with prefix “{prefix}”, but at least as many have reappeared. {UNKNOWN_EFFECT_MESSAGE}"
     )
     return Outcome(OutcomeKind.AMBIGUOUS, text, evidence={"deleted": deleted_per_pass})
 
@@ -66,12 +65,12 @@ def flush_database(access: ConnectionConfig, attempt: AttemptContext) -> Outcome
     """Delete all keys with FLUSHDB."""
     response = run_write_command(access, attempt, "FLUSHDB")
     if not response.ok:
-        return _classify_error(access, response, "empty the database")
+        return _classify_error(access, response, "flush the database")
     if dig(response.json(), "result") != "OK":
         return ambiguous_outcome(
-            f"Upstash answered {response.status}, but did not confirm the flush. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Upstash returned {response.status} but did not confirm the flush. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    return Outcome(OutcomeKind.SUCCEEDED, "Upstash emptied the database.", status=response.status)
+    return Outcome(OutcomeKind.SUCCEEDED, "Flushed the Upstash database.", status=response.status)
 
 
 def _rebatch(batches: Iterator[list[str]]) -> Iterator[list[str]]:
@@ -100,7 +99,7 @@ def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[s
     if isinstance(count, bool) or not isinstance(count, int):
         raise _DeletionAbortedError(
             ambiguous_outcome(
-                f"Upstash answered {response.status}, but did not say how many keys went. {UNKNOWN_EFFECT_MESSAGE}",
+                f"Upstash returned {response.status} without the number of deleted keys. {UNKNOWN_EFFECT_MESSAGE}",
                 response,
             )
         )
@@ -110,28 +109,31 @@ def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[s
 def _classify_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     error_text = API.extract_error_text(access, response)
     if response.status == 400 and "NOPERM" in error_text.upper():
-        text = f"Upstash refused to {operation}: “{error_text}”. Nothing was changed. Enter the standard token."
+        text = (
+            f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Use the standard "
+            "REST token."
+        )
         return rejected_outcome(text, response=response)
     if "LIMIT EXCEEDED" in error_text.upper():
         text = (
-            f"Upstash refused to {operation}: “{error_text}”. Nothing was changed. The plan's limit is used up: "
-            "raise it."
+            f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Increase your "
+            "plan's limit."
         )
         return rejected_outcome(text, needs_operator=True, response=response)
     return classify_error_response(response, operation, error_text)
 
 
 def _build_success_outcome(prefix: str, count: int) -> Outcome:
-    text = f"Upstash deleted {count} keys with “{prefix}”." if count else f"No key with “{prefix}” was there to delete."
+    text = f"Deleted {count} keys with prefix “{prefix}”." if count else f"No keys with prefix “{prefix}” to delete."
     return Outcome(OutcomeKind.SUCCEEDED, text, evidence={"deleted": count})
 
 
 def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
     """Return the outcome of a deletion that stopped between requests, which is safe to resume."""
     if not count and isinstance(error, AccessDeniedError):
-        return rejected_outcome(f"{error} No key was deleted.")
+        return rejected_outcome(f"{error} No keys were deleted.")
     if not count:
         kind = OutcomeKind.NOT_SENT if isinstance(error, NotSentError) else OutcomeKind.RETRY_LATER
-        return Outcome(kind, f"{error} No key was deleted.", retryable=True)
-    text = f"{count} keys with “{prefix}” were deleted, then it stopped: {error} The others are still there."
+        return Outcome(kind, f"{error} No keys were deleted.", retryable=True)
+    text = f"Deletion stopped after {count} keys with prefix “{prefix}”: {error} The remaining keys were not deleted."
     return Outcome(OutcomeKind.RETRY_LATER, text, retryable=True, evidence={"deleted": count})

@@ -28,14 +28,15 @@ def check_key_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Count keys and compare the count with the check's bounds. Raises ProviderError."""
     prefix, maximum, minimum = (call.parameters.get(name) for name in ("prefix", "at_most", "at_least"))
     count, is_complete = count_keys(access, prefix) if prefix else (int(run_read_command(access, "DBSIZE")), True)
-    subject = f"keys begin with “{prefix}”" if prefix else "keys are in the database"
+    subject = f"keys with prefix “{prefix}”" if prefix else "keys in the database"
     bounds_text = " and ".join(
         f"{label} {limit:g}" for label, limit in (("at most", maximum), ("at least", minimum)) if limit is not None
     )
-    text = f"{'' if is_complete else 'At least '}{count} {subject}; wanted {bounds_text}."
+    text = f"Found {'' if is_complete else 'at least '}{count} {subject}; expected {bounds_text}."
     too_many = maximum is not None and count > maximum
     enough = minimum is None or count >= minimum
+    # A partial count is a lower bound: it can only prove "too many", or "enough" when there is no maximum.
     if not is_complete and not too_many and not (enough and maximum is None):
-        return unknown_result(f"{text} There was no time to count them all.")
+        return unknown_result(f"{text} The count timed out before finishing.")
     passed = enough and not too_many
     return CheckResult(passed, text, (("done" if passed else "failed", text),))

@@ -13,34 +13,32 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     try:
         key_count = run_read_command(access, "DBSIZE")
     except ProviderError as error:
-        text = f"{error} Look at the database's REST address and the REST token."
+        text = f"{error} Check the database's REST URL and REST token."
         return [Finding("error", text, "sign-in")]
-    results = [Finding("ok", f"Signed in; the database holds {key_count} keys.", "sign-in")]
+    results = [Finding("ok", f"Authenticated. The database contains {key_count} keys.", "sign-in")]
     try:
         run_read_command(access, "SCAN", "0", "COUNT", "1")
     except ProviderError as error:
-        text = f"{error} A read-only token cannot look through keys or delete them: enter the standard token."
+        text = f"{error} A read-only token cannot scan or delete keys. Use the standard REST token."
         return [*results, Finding("error", text, "rights")]
-    results.append(Finding("ok", "The token may look through the keys, so it is not the read-only one.", "rights"))
+    results.append(Finding("ok", "The token can scan keys, so it is not read-only.", "rights"))
     return [*results, _check_backups(access)]
 
 
 def _check_backups(access: ConnectionConfig) -> Finding:
     """Report whether a backup can be taken before a flush, and the database's plan."""
     if not backups.is_configured(access):
-        return Finding("ok", "Without a management key no backup can be kept before a flush.", "backups")
+        return Finding("ok", "No management API key is set, so no backup can be taken before a flush.", "backups")
     try:
         database_info, latest_backup = backups.fetch_database(access), backups.find_latest(access)
     except ProviderError as error:
-        return Finding("error", f"{error} Look at the account's e-mail and management key.", "backups")
-    latest_text = (
-        f"the newest backup is of {latest_backup[1]:%Y-%m-%d %H:%M} UTC" if latest_backup else "there is no backup yet"
-    )
+        return Finding("error", f"{error} Check the account email and management API key.", "backups")
+    latest_text = f"Latest backup: {latest_backup[1]:%Y-%m-%d %H:%M} UTC" if latest_backup else "No backups yet"
     plan = sanitise_text(database_info.get("type") or "unknown")
     if database_info.get("state") not in (None, "active"):
         return Finding(
             "warning",
-            f"The database is {sanitise_text(database_info['state'])} (plan {plan}); {latest_text}.",
+            f"The database is {sanitise_text(database_info['state'])} ({plan} plan). {latest_text}.",
             "backups",
         )
-    return Finding("ok", f"Backups can be kept (plan {plan}); {latest_text}.", "backups")
+    return Finding("ok", f"Backups are available ({plan} plan). {latest_text}.", "backups")
