@@ -74,10 +74,8 @@ def _upsert_alarm(incident: Incident, description: str, severity: str) -> None:
     if created:
         record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)
     elif severity < alarm.severity:
-        alarm.severity, alarm.told, alarm.raised_at = (
-            severity,
-            description[:500],
-            database_now(),
-        )  # only recent ones page
+        alarm.severity = severity
+        alarm.told = description[:500]
+        alarm.raised_at = database_now()  # only recently raised alarms page on-call
         alarm.save(update_fields=["severity", "told", "raised_at"])
         record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)

@@ -44,11 +44,11 @@ def create_rule(
     clean_labels = {clean_text(name): clean_text(value) for name, value in (labels or {}).items()}
     if len(clean_labels) > MAX_LABELS or not all(name and value for name, value in clean_labels.items()):
         raise InvalidInputError(
-            f"Give at most {MAX_LABELS} labels, each with a value of at most {MAX_LABEL_LENGTH} characters.",
+            f"Enter at most {MAX_LABELS} labels, each with a value of at most {MAX_LABEL_LENGTH} characters.",
             field="labels",
         )
     if connection is None and not clean_labels:
-        raise InvalidInputError("Say from where the alerts come, or which labels they have.", field="labels")
+        raise InvalidInputError("Select an alert source or enter at least one label.", field="labels")
     rule = AlertRule.objects.create(
         organisation=organisation,
         connection=connection,
@@ -78,7 +78,10 @@ def describe_rule(rule: AlertRule) -> str:
     """Return the rule as a sentence."""
     source = rule.connection.name if rule.connection else "any source"
     labels = " and ".join(f"{name} = {value}" for name, value in sorted(rule.labels.items()))
-    return f"an alert from {source}{f' with {labels}' if labels else ''} is {rule.severity} in {rule.environment}"
+    return (
+        f"alerts from {source}{f' with {labels}' if labels else ''} declare a {rule.severity} incident in "
+        f"{rule.environment}"
+    )
 
 
 def find_best_match(rules: Iterable[AlertRule], connection_id: Any, labels: Mapping[str, str]) -> AlertRule | None:

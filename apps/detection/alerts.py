@@ -132,6 +132,7 @@ class _Batch:
         self._record(events.ALERT_FIRED, rows[0], worst_alert.title, len(rows), url=worst_alert.url)
 
     def _record(self, kind: EventKind, row: Alert, title: str, count: int, **details: Any) -> None:
+        """Record one timeline event for `count` alerts, titled after the first."""
         if count > 1:
             title = f"{title} (and {count - 1:,} more)"
         source = self.connection.name
@@ -168,10 +169,10 @@ def _get_late_reason(existing: Alert, fired_at: datetime | None) -> str:
     A source without timestamps can never fire the same alert twice.
     """
     if existing.ended_at:
-        return "it was over already" if fired_at is None or fired_at <= existing.ended_at else ""
+        return "the alert had already resolved" if fired_at is None or fired_at <= existing.ended_at else ""
     resolved_at = existing.incident and existing.incident.resolved_at
     if resolved_at and fired_at and fired_at <= resolved_at:
-        return "it began before the incident was resolved"
+        return "the alert started before the incident was resolved"
     return ""
 
 

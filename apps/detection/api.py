@@ -34,7 +34,7 @@ router = Router(tags=["signals"])
 class Placed(rest_api.Body):
     """Identifies one environment of a service."""
 
-    service: str = Field(description="Slug of the service")
+    service: str = Field(description="Service slug")
     environment: str
 
 
@@ -43,7 +43,7 @@ class NewWatch(Placed):
 
     playbook: str = Field(description="Slug of a published playbook")
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)] = Field(
-        "P1", description="Of the incident that it declares where none is open"
+        "P1", description="Severity of the incident to declare if none is open"
     )
 
 
@@ -63,8 +63,10 @@ class Mode(rest_api.Body):
 class NewAlertRule(Placed):
     """Which alerts declare an incident, and in which environment."""
 
-    connection: str | None = Field(None, description="The id of the connection that they come from; any without it")
-    labels: dict[str, str] = Field({}, description="Each of them must be there")
+    connection: str | None = Field(
+        None, description="ID of the source connection. If omitted, alerts from any source match"
+    )
+    labels: dict[str, str] = Field({}, description="Labels that must all match")
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     externally_visible: bool = False
 
@@ -73,26 +75,26 @@ class NewUserReport(Placed):
     """A problem reported by one user."""
 
     text: str = Field("", max_length=500)
-    critical: bool = Field(False, description="They cannot do their work")
-    incident: str | None = Field(None, description="The id of an incident; without it the one that is open there")
+    critical: bool = Field(False, description="Whether the problem blocks the user's work")
+    incident: str | None = Field(None, description="Incident ID. Defaults to the environment's open incident")
 
 
 class Verdict(rest_api.Body):
-    """Whether the alarm indicated a real problem."""
+    """Whether the alert indicated a real problem."""
 
     right: bool
 
 
-@router.get("/watches", response=dict, summary="What is watched, and what it measured last")
+@router.get("/watches", response=dict, summary="List automatic rollback monitors")
 def list_watches(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Each watch includes whether it may start a rollback automatically, who approved that, and until when."""
+    """Each monitor includes its latest readings and any pre-approval, with its approvers and expiry."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     page = rest_api.paginate_list(request, signals_page.get_visible_watches(request.actor), render=lambda watch: watch)
     summaries = signals_page.summarise_watches(page["items"], request.actor)
     return {**page, "items": [signals_page.as_json(summary) for summary in summaries]}
 
 
-@router.post("/watches", response={201: dict}, summary="Turn on automatic proposals of a rollback")
+@router.post("/watches", response={201: dict}, summary="Enable automatic rollback proposals")
 @rest_api.idempotent
 def create_watch(request: Request, body: NewWatch) -> Status:
     """When a trigger of the playbook is met, a rollback is proposed on behalf of the token's owner."""
@@ -105,15 +107,15 @@ def create_watch(request: Request, body: NewWatch) -> Status:
     return Status(201, signals_page.as_json(signals_page.summarise_watch(watch, person)))
 
 
-@router.delete("/watches/{id}", response={204: None}, summary="Turn off automatic proposals")
+@router.delete("/watches/{id}", response={204: None}, summary="Disable automatic rollback proposals")
 def delete_watch(request: Request, id: str) -> Status:
-    """Also ends the watch's pre-approval for automatic starts."""
+    """Also revokes the monitor's pre-approval."""
     rest_api.require_scope(request, rest_api.WRITE)
     watches.end(_get_watch_or_404(request, id), by=rest_api.require_person(request))
     return Status(204, None)
 
 
-@router.put("/watches/{id}/triggers/{key}", response=dict, summary="Say what follows when a trigger is met")
+@router.put("/watches/{id}/triggers/{key}", response=dict, summary="Set a trigger's mode")
 def set_trigger_mode(request: Request, id: str, key: str, body: Mode) -> dict[str, Any]:
     """`off`: do nothing. `suggest`: request approval. `auto`: start automatically if pre-approved."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -122,7 +124,7 @@ def set_trigger_mode(request: Request, id: str, key: str, body: Mode) -> dict[st
     return signals_page.as_json(signals_page.summarise_watch(_get_watch_or_404(request, id), person))
 
 
-@router.post("/watches/{id}/agreement", response={201: dict}, summary="Request approval for an automatic start")
+@router.post("/watches/{id}/agreement", response={201: dict}, summary="Request pre-approval for automatic rollbacks")
 @rest_api.idempotent
 def create_standing_agreement(request: Request, id: str, body: NewAgreement) -> Status:
     """Sent to the required approvers for the environment. Takes effect once all of them have approved."""
@@ -132,14 +134,14 @@ def create_standing_agreement(request: Request, id: str, body: NewAgreement) -> 
     return Status(201, signals_page.as_json(signals_page.summarise_watch(watch, person)))
 
 
-@router.delete("/watches/{id}/agreement", response={204: None}, summary="Stop the automatic start")
+@router.delete("/watches/{id}/agreement", response={204: None}, summary="Revoke a pre-approval")
 def delete_standing_agreement(request: Request, id: str) -> Status:
     """Takes effect immediately. A run that has already started continues."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     if (pre_approval := pre_approvals.find_current(_get_watch_or_404(request, id))) is None:
-        raise NotFoundError("There is no automatic start to stop.")
-    pre_approvals.end(pre_approval, by=person, reason="somebody ended it")
+        raise NotFoundError("Pre-approval not found.")
+    pre_approvals.end(pre_approval, by=person, reason="revoked manually")
     return Status(204, None)
 
 
@@ -152,7 +154,7 @@ def list_alert_rules(request: Request, listing: Query[rest_api.Listing]) -> dict
     return rest_api.paginate(request, rules, order="created_at", render=_serialize_rule)
 
 
-@router.post("/alert-rules", response={201: dict}, summary="Let an alert declare an incident")
+@router.post("/alert-rules", response={201: dict}, summary="Create an alert rule")
 @rest_api.idempotent
 def create_alert_rule(request: Request, body: NewAlertRule) -> Status:
     """Applies to alerts received from now on."""
@@ -172,7 +174,7 @@ def create_alert_rule(request: Request, body: NewAlertRule) -> Status:
     return Status(201, _serialize_rule(rule))
 
 
-@router.delete("/alert-rules/{id}", response={204: None}, summary="Let an alert mean nothing any more")
+@router.delete("/alert-rules/{id}", response={204: None}, summary="Delete an alert rule")
 def delete_alert_rule(request: Request, id: str) -> Status:
     """Incidents that the rule declared are unaffected."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -180,7 +182,7 @@ def delete_alert_rule(request: Request, id: str) -> Status:
     return Status(204, None)
 
 
-@router.get("/user-reports", response=dict, summary="What users report")
+@router.get("/user-reports", response=dict, summary="List user reports")
 def list_user_reports(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Newest first."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -188,7 +190,7 @@ def list_user_reports(request: Request, listing: Query[rest_api.Listing]) -> dic
     return rest_api.paginate(request, reports, order="-reported_at", render=_serialize_report)
 
 
-@router.post("/user-reports", response={201: dict}, summary="Count what a user reports")
+@router.post("/user-reports", response={201: dict}, summary="Create a user report")
 @rest_api.idempotent
 def create_user_report(request: Request, body: NewUserReport) -> Status:
     """A playbook can trigger on the number of reports within an hour."""
@@ -205,18 +207,18 @@ def create_user_report(request: Request, body: NewUserReport) -> Status:
     return Status(201, _serialize_report(report))
 
 
-@router.get("/alarms", response=dict, summary="Incidents about which a signal raised the alarm")
+@router.get("/alarms", response=dict, summary="List alerts that declared or escalated an incident")
 def list_alarms(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Newest first, with their verdicts. `right` is null until the alarm has been reviewed."""
+    """Newest first. `right` is true for a real problem, false for a false positive, and null until reviewed."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     alarms = filter_visible_to(Alarm.objects.select_related("incident"), request.actor)
     return rest_api.paginate(request, alarms, order="-raised_at", render=_serialize_alarm)
 
 
-@router.post("/incidents/{id}/verdict", response={201: dict}, summary="Say whether the alarm was right")
+@router.post("/incidents/{id}/verdict", response={201: dict}, summary="Mark an alert as a true or false positive")
 @rest_api.idempotent
 def create_alarm_verdict(request: Request, id: str, body: Verdict) -> Status:
-    """Replaces any earlier verdict."""
+    """Replaces any earlier review."""
     rest_api.require_scope(request, rest_api.WRITE)
     person, incident = rest_api.require_person(request), rest_api.get_or_404(Incident, request, pk=id)
     may(person, SEE_INTERNAL, incident).raise_if_denied()

@@ -30,13 +30,15 @@ CONNECTION_EVENT_KINDS = (connection_events.CREATED, connection_events.CREDENTIA
 
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
-    """Return the people who could have caused a trigger to be met: person id → action, such as “reported it”."""
-    breach_start = (
-        trigger_state.since or trigger_state.at
-    ) - MAX_READING_GAP  # the reading is taken shortly before it is stored
+    """Return the people who could have caused a trigger to be met: person id → action, such as “filed a report”."""
+    # Allow for the reading being taken shortly before it is stored.
+    breach_start = (trigger_state.since or trigger_state.at) - MAX_READING_GAP
     reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("taken_by", flat=True)
     involved = _first_action_by_person(
-        {"reported it": reporter_ids, "changed what is measured": _list_recent_editors(watch.environment, trigger)}
+        {
+            "filed a user report": reporter_ids,
+            "changed the monitored environment or connection": _list_recent_editors(watch.environment, trigger),
+        }
     )
     return {**find_watch_authors(watch), **involved}
 
@@ -46,8 +48,8 @@ def find_watch_authors(watch: Watch) -> dict[str, str]:
     revision = watch.playbook.published
     return _first_action_by_person(
         {
-            "published its playbook alone": _list_sole_publisher(revision) if revision else [],
-            "turned on its automatic proposal": [watch.person_id],
+            "published the playbook without review": _list_sole_publisher(revision) if revision else [],
+            "enabled automatic proposals": [watch.person_id],
         }
     )
 
@@ -61,6 +63,7 @@ def get_token_owner_id(token: Token) -> UUID | None:
 
 
 def _first_action_by_person(people_by_action: dict[str, Iterable[UUID | None]]) -> dict[str, str]:
+    """Invert the mapping to user ID → action. The first action listed for a user wins."""
     actions: dict[str, str] = {}
     for action, person_ids in people_by_action.items():
         for person_id in person_ids:

@@ -18,15 +18,15 @@ from apps.providers.models import Connection
 from apps.providers.views.forms import call_with_form_errors
 
 SEVERITY_CHOICES = [(severity, f"{severity}") for severity in Severity.values]
-DURATION_CHOICES = [(7, "for a week"), (1, "for a day"), (31, "for a month")]
-INTERVAL_CHOICES = [(60, "once an hour"), (240, "once in four hours"), (1440, "once a day")]
+DURATION_CHOICES = [(7, "7 days"), (1, "1 day"), (31, "31 days")]
+INTERVAL_CHOICES = [(60, "Once per hour"), (240, "Once every 4 hours"), (1440, "Once per day")]
 
 
 class _EnvironmentScopedForm(forms.Form):
     """Base form that selects one of the environments visible to the user."""
 
-    environment = PickerField(label="Where")
-    severity = forms.ChoiceField(label="The incident counts as", choices=SEVERITY_CHOICES, initial=Severity.P1)
+    environment = PickerField(label="Environment")
+    severity = forms.ChoiceField(label="Incident severity", choices=SEVERITY_CHOICES, initial=Severity.P1)
 
     def __init__(self, data: Any = None, *, person: Person) -> None:
         super().__init__(data, auto_id=f"{type(self).__name__.lower()}_%s")
@@ -52,15 +52,15 @@ class AlertRuleForm(_EnvironmentScopedForm):
     """Which alerts declare an incident, and in which environment."""
 
     connection = forms.ModelChoiceField(
-        label="Alerts from", queryset=Connection.objects.none(), required=False, empty_label="any source"
+        label="Alert source", queryset=Connection.objects.none(), required=False, empty_label="Any source"
     )
     labels = ListField(
-        label="With these labels",
+        label="Labels",
         required=False,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="One a line, like severity = critical.",
+        help_text="Enter one per line, such as severity = critical.",
     )
-    externally_visible = forms.BooleanField(label="Customers see it", required=False)
+    externally_visible = forms.BooleanField(label="Visible to customers", required=False)
     field_order = ("connection", "labels", "environment", "severity", "externally_visible")
 
     def __init__(self, data: Any = None, *, person: Person) -> None:
@@ -88,8 +88,8 @@ class UserReportForm(_EnvironmentScopedForm):
     """A problem reported by a user."""
 
     severity = None  # type: ignore[assignment]  # a report declares no incident
-    text = forms.CharField(label="What they say", required=False, max_length=500)
-    critical = forms.BooleanField(label="They cannot do their work", required=False)
+    text = forms.CharField(label="Description", required=False, max_length=500)
+    critical = forms.BooleanField(label="Critical (blocks the user's work)", required=False)
 
     def create(self, person: Person) -> UserReport | None:
         """Store the report, or add the errors to the form and return None."""
@@ -99,5 +99,5 @@ class UserReportForm(_EnvironmentScopedForm):
 class PreApprovalForm(forms.Form):
     """How long a rollback may start automatically, and how often."""
 
-    days = forms.TypedChoiceField(label="Start automatically for", choices=DURATION_CHOICES, coerce=int)
-    every_minutes = forms.TypedChoiceField(label="At most", choices=INTERVAL_CHOICES, coerce=int)
+    days = forms.TypedChoiceField(label="Pre-approval duration", choices=DURATION_CHOICES, coerce=int)
+    every_minutes = forms.TypedChoiceField(label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int)

@@ -36,7 +36,7 @@ def read_metric(environment: Environment, trigger: Trigger) -> MetricReading:
         return _read_from_provider(environment, trigger, source)
     if trigger.signal in BUILTIN_METRICS and trigger.above is not None:
         return BUILTIN_METRICS[trigger.signal](environment, trigger)
-    return MetricReading(f"Nothing that is connected here measures “{trigger.signal.replace('_', ' ')}”.")
+    return MetricReading(f"No connection provides the metric “{trigger.signal.replace('_', ' ')}”.")
 
 
 def is_readable(environment: Environment, trigger: Trigger) -> bool:
@@ -58,32 +58,33 @@ def _resolve_source(environment: Environment, trigger: Trigger) -> str:
 
 
 def _read_from_provider(environment: Environment, trigger: Trigger, source: str) -> MetricReading:
+    """Read the metric from `source` (`<role>.<check>`). A relative threshold is computed from the last day's value."""
     role, _, check_name = source.partition(".")
     binding = _find_binding(environment, role)
     if binding is None:
-        return MetricReading(f"There is no {role} connection to read it from.")
+        return MetricReading(f"No {role} connection is configured for this environment.")
     provider = registry.get_provider(binding.connection.provider)
     try:
-        check, access = provider.declared_check(check_name), credentials.load_config(binding.connection)
+        check, config = provider.declared_check(check_name), credentials.load_config(binding.connection)
     except KeyError:
-        return MetricReading(f"{provider.name} does not tell this number.")
+        return MetricReading(f"{provider.name} does not provide this metric.")
     except (DecryptionError, EncryptionKeysError) as error:
         return MetricReading(str(error))
     if not check.is_metric:
-        return _read_boolean_check(provider, access, ActionCall(check_name, trigger.parameters))
+        return _read_boolean_check(provider, config, ActionCall(check_name, trigger.parameters))
     if trigger.above is None and trigger.above_usual_percent is None:
-        return MetricReading("This trigger says no limit, so it starts nothing.")
+        return MetricReading("This trigger has no threshold and cannot fire.")
     minutes = _get_window_minutes(trigger, check.resolution_seconds / 60)
-    value, text = _fetch_value(provider, access, check_name, minutes, trigger)
+    value, text = _fetch_value(provider, config, check_name, minutes, trigger)
     threshold = trigger.above
     if trigger.above is None and value is not None:
-        baseline, baseline_error = _fetch_value(provider, access, check_name, BASELINE_WINDOW_MINUTES, trigger)
+        baseline, baseline_error = _fetch_value(provider, config, check_name, BASELINE_WINDOW_MINUTES, trigger)
         if baseline is None:
-            return MetricReading(f"What is usual cannot be read: {baseline_error}")
+            return MetricReading(f"Could not fetch the baseline: {baseline_error}")
         threshold = baseline * (1 + (trigger.above_usual_percent or 0) / 100)
     if value is None or threshold is None:
         return MetricReading(text)
-    text = f"{check.title}: {value:.4g} {check.unit} over {minutes:g} min; too high above {threshold:.4g}."
+    text = f"{check.title}: {value:.4g} {check.unit} over {minutes:g} min (threshold: {threshold:.4g})."
     return MetricReading(text, value, threshold, timedelta(minutes=minutes))
 
 
@@ -100,22 +101,21 @@ def _get_window_minutes(trigger: Trigger, resolution_minutes: float) -> float:
 
 
 def _fetch_value(
-    provider: Provider, access: ConnectionConfig, check_name: str, minutes: float, trigger: Trigger
+    provider: Provider, config: ConnectionConfig, check_name: str, minutes: float, trigger: Trigger
 ) -> tuple[float | None, str]:
+    # The check requires a threshold, but only its measured value is used.
     check_result = provider.examine(
-        access, ActionCall(check_name, {**trigger.parameters, "window_minutes": minutes, "above": 0})
+        config, ActionCall(check_name, {**trigger.parameters, "window_minutes": minutes, "above": 0})
     )
     return check_result.value, check_result.message
 
 
-def _read_boolean_check(provider: Provider, access: ConnectionConfig, call: ActionCall) -> MetricReading:
+def _read_boolean_check(provider: Provider, config: ConnectionConfig, call: ActionCall) -> MetricReading:
     """Run a pass/fail check. An unreachable check is not a failure: the portal itself may be cut off."""
-    check_result = provider.examine(access, call)
-    return (
-        MetricReading(check_result.message)
-        if check_result.holds is None
-        else MetricReading(check_result.message, float(not check_result.holds), 0)
-    )
+    check_result = provider.examine(config, call)
+    if check_result.holds is None:
+        return MetricReading(check_result.message)
+    return MetricReading(check_result.message, value=float(not check_result.holds), threshold=0)  # 1 means failed
 
 
 def _find_binding(environment: Environment, role: str) -> EnvironmentConnection | None:
@@ -123,9 +123,13 @@ def _find_binding(environment: Environment, role: str) -> EnvironmentConnection 
 
 
 def _aggregate_probe_rounds(environment: Environment, minutes: float) -> dict[str, Any]:
+    """Sum the recent synthetic check runs: requests, failed requests, runs, and runs with any failure."""
     rounds = ProbeRound.objects.filter(environment=environment, at__gte=timezone.now() - timedelta(minutes=minutes))
     return rounds.aggregate(
-        asked=Sum("requests"), broken=Sum("failures"), rounds=Count("pk"), bad=Count("pk", filter=Q(failures__gt=0))
+        request_count=Sum("requests"),
+        failure_count=Sum("failures"),
+        rounds=Count("pk"),
+        failed_rounds=Count("pk", filter=Q(failures__gt=0)),
     )
 
 
@@ -133,19 +137,19 @@ def _read_health_check_failures(environment: Environment, trigger: Trigger) -> M
     minutes = trigger.within_minutes or DEFAULT_WINDOW_MINUTES
     totals = _aggregate_probe_rounds(environment, minutes)
     if not totals["rounds"]:
-        return MetricReading("The outside probe has not looked lately.")
-    text = f"{totals['bad']} of {totals['rounds']} looks from outside failed within {minutes:g} min"
-    return _build_reading(trigger, totals["bad"], text, minutes)
+        return MetricReading("No recent synthetic check results.")
+    text = f"{totals['failed_rounds']} of {totals['rounds']} synthetic checks failed in the last {minutes:g} min"
+    return _build_reading(trigger, totals["failed_rounds"], text, minutes)
 
 
 def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReading:
     minutes = trigger.within_minutes or (MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES)
     totals = _aggregate_probe_rounds(environment, minutes)
-    if not totals["asked"]:
-        return MetricReading("The outside probe has not looked lately.")
-    percent = 100.0 * totals["broken"] / totals["asked"]
+    if not totals["request_count"]:
+        return MetricReading("No recent synthetic check results.")
+    percent = 100.0 * totals["failure_count"] / totals["request_count"]
     return _build_reading(
-        trigger, percent, f"{percent:.3g} % of requests from outside fail over {minutes:g} min", minutes
+        trigger, percent, f"{percent:.3g}% of synthetic check requests failed in the last {minutes:g} min", minutes
     )
 
 
@@ -162,13 +166,13 @@ def get_counted_reports(environment: Environment, trigger: Trigger, counted_at: 
 def _read_report_count(environment: Environment, trigger: Trigger) -> MetricReading:
     minutes = trigger.within_minutes or DEFAULT_REPORT_WINDOW_MINUTES
     report_count = get_counted_reports(environment, trigger, timezone.now()).count()
-    label = "critical reports" if trigger.signal == "critical_reports" else "reports"
-    return _build_reading(trigger, report_count, f"{report_count} {label} of users within {minutes:g} min", minutes)
+    label = "critical user reports" if trigger.signal == "critical_reports" else "user reports"
+    return _build_reading(trigger, report_count, f"{report_count} {label} in the last {minutes:g} min", minutes)
 
 
 def _build_reading(trigger: Trigger, value: float, text: str, minutes: float) -> MetricReading:
     assert trigger.above is not None
-    return MetricReading(f"{text}; too many above {trigger.above:g}.", value, trigger.above, timedelta(minutes=minutes))
+    return MetricReading(f"{text} (threshold: {trigger.above:g}).", value, trigger.above, timedelta(minutes=minutes))
 
 
 # Metrics that the portal measures itself, by signal name.

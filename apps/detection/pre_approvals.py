@@ -59,16 +59,17 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
     )
     lock_rules_shared(watch.organisation_id)
     if not 1 <= days <= MAX_DAYS:
-        raise InvalidInputError(f"It lasts from 1 to {MAX_DAYS} days.", field="days")
+        raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
     if not MIN_INTERVAL_MINUTES <= every_minutes <= MAX_INTERVAL_MINUTES:
         raise InvalidInputError(
-            f"Give {MIN_INTERVAL_MINUTES} to {MAX_INTERVAL_MINUTES} minutes.", field="every_minutes"
+            f"Interval must be between {MIN_INTERVAL_MINUTES} and {MAX_INTERVAL_MINUTES} minutes.",
+            field="every_minutes",
         )
     revision = watch.playbook.published
     if watch.ended_at or revision is None:
-        raise ApplicationError("Its triggers are no longer watched. Nothing was asked.")
+        raise ApplicationError("This playbook's triggers are no longer monitored. No approval was requested.")
     if reason := get_ineligible_reason(get_definition(revision)):
-        raise ApplicationError(f"{reason} Nothing was asked.", code="never_by_itself")
+        raise ApplicationError(f"{reason} No approval was requested.", code="never_by_itself")
     if existing := find_current(watch):
         _close_stale_or_raise(existing)
     until = database_now() + timedelta(days=days)
@@ -118,7 +119,7 @@ def evaluate_policy(watch: Watch) -> PolicyDecision:
 def get_ineligible_reason(definition: Definition) -> str:
     """Return why a playbook can never start automatically, or "" if it can be pre-approved."""
     if get_playbook_impacts(definition, get_installed_catalogue()):
-        return f"{definition.name} may destroy or lose something, so people decide about it each time."
+        return f"{definition.name} can be destructive or cause data loss, so each run requires approval."
     return ""
 
 
@@ -161,7 +162,7 @@ def start_rollback(proposal: Proposal) -> None:
     rollback, pre_approval = proposal.rollback, proposal.agreement
     assert pre_approval is not None
     if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
-        raise ApplicationError("A rollback of this incident has run already.")
+        raise ApplicationError("A rollback has already run for this incident.")
     try:
         with transaction.atomic():
             grant_from_pre_approval(rollback.question, pre_approval.question)
@@ -188,7 +189,7 @@ def on_granted(approval_request: Question, by: Person | System) -> None:
 
 def on_rejected(approval_request: Question, by: Person) -> None:
     """End a pre-approval whose request was rejected."""
-    _close(_get_for_request(approval_request), by, "somebody rejected it")
+    _close(_get_for_request(approval_request), by, "the request was rejected")
 
 
 def on_expired(approval_request: Question) -> None:
@@ -202,12 +203,14 @@ def list_facts(approval_request: Question) -> Sequence[Fact]:
     definition = get_definition(pre_approval.revision)
     triggers = "; ".join(describe_trigger(trigger) for trigger in definition.triggers if is_measurable(trigger))
     return [
-        Fact("It begins when", triggers),
-        Fact("Exactly", f"revision {pre_approval.revision.number}, as it is published now"),
-        Fact("How often", f"once for a release, and at most once in {pre_approval.every_minutes} minutes"),
-        Fact("Until", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, or until somebody ends it"),
+        Fact("Triggers", triggers),
+        Fact("Playbook version", f"Revision {pre_approval.revision.number} only (currently published)"),
+        Fact("Frequency", f"Once per release, and at most once every {pre_approval.every_minutes} minutes"),
+        Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
         Fact(
-            "Never", "while rollbacks are frozen, or where something would be lost or destroyed; then people are asked"
+            "Exceptions",
+            "Does not apply during a rollback freeze, or if the plan is destructive or causes data loss. "
+            "Normal approval is then required.",
         ),
     ]
 
@@ -215,13 +218,13 @@ def list_facts(approval_request: Question) -> Sequence[Fact]:
 def _close_stale_or_raise(existing: StandingAgreement) -> None:
     """Close a pre-approval that has expired or covers an older revision. Raise if it is pending or in force."""
     if existing.question.state == "open":
-        raise ApplicationError("People are being asked about this already.", code="already_asked")
+        raise ApplicationError("A pre-approval request is already pending.", code="already_asked")
     is_valid = existing.until > database_now() and existing.revision_id == existing.watch.playbook.published_id
     if is_valid and existing.question.state == "granted":
         raise ApplicationError(
-            "It may start automatically already. Stop that first, to ask for something else.", code="in_force"
+            "A pre-approval is already active. Revoke it before requesting another.", code="in_force"
         )
-    _close(existing, SYSTEM, "it was asked for anew")
+    _close(existing, SYSTEM, "replaced by a new request")
 
 
 def _close(pre_approval: StandingAgreement, by: Person | System, reason: str) -> None:

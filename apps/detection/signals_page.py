@@ -53,10 +53,12 @@ class TriggerSummary:
 
     @property
     def state(self) -> str:
-        """One of unknown, met, high or calm."""
+        """The trigger's state: unknown (no reading), met, high (above threshold, not yet for long enough) or calm."""
         if self.last_reading is None or self.last_reading.value is None:
             return "unknown"
-        return "met" if self.last_reading.met else "high" if self.last_reading.since else "calm"
+        if self.last_reading.met:
+            return "met"
+        return "high" if self.last_reading.since else "calm"
 
 
 @dataclass(frozen=True)
@@ -177,6 +179,7 @@ def _build_summary(
 
 
 def _get_pre_approval_state(watch: Watch, pre_approval: StandingAgreement | None, now: datetime) -> str:
+    """Return "asked" (pending), "armed" (active), "over" (expired or outdated), or "" if there is none."""
     if pre_approval is None or pre_approval.question.state == "void":
         return ""
     if pre_approval.question.state == "open":

@@ -13,7 +13,7 @@ from apps.playbooks.definition.guidance import Trigger
 
 OFF, SUGGEST, AUTO = "off", "suggest", "auto"
 # What happens when a trigger is met: nothing, an approval request, or an automatic start if pre-approved.
-MODE_LABELS = {AUTO: "Automatic, where agreed beforehand", SUGGEST: "Ask people", OFF: "Off"}
+MODE_LABELS = {AUTO: "Start automatically if pre-approved", SUGGEST: "Request approval", OFF: "Off"}
 MAX_READING_GAP = timedelta(minutes=2)  # after a longer gap, a breach no longer counts as continuous
 
 
@@ -66,15 +66,15 @@ def evaluate_trigger(
         return TriggerState(
             reading.text,
             now,
-            None,
-            recent_breach.since if recent_breach else None,
-            recent_breach.high_at if recent_breach else None,
+            value=None,
+            since=recent_breach.since if recent_breach else None,
+            high_at=recent_breach.high_at if recent_breach else None,
         )
     if reading.value <= reading.threshold:
         return TriggerState(reading.text, now, reading.value)
     since = recent_breach.since if recent_breach and recent_breach.since else now
     is_sustained = now - since + reading.window >= timedelta(minutes=trigger.for_minutes or 0)
-    return TriggerState(reading.text, now, reading.value, since, now, met=is_sustained)
+    return TriggerState(reading.text, now, reading.value, since=since, high_at=now, met=is_sustained)
 
 
 def get_trigger_key(trigger: Trigger) -> str:

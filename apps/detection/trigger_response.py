@@ -41,7 +41,7 @@ def handle_met_trigger(
     environment, since = watch.environment, trigger_state.since or trigger_state.at
     if _is_already_handled(watch, since):
         return None
-    duration_note = f" It has been so for {trigger.for_minutes} min." if trigger.for_minutes else ""
+    duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
     description = f"{trigger.text or describe_trigger(trigger)}. {trigger_state.text}{duration_note}"
     incident = raise_alarm(
         environment,
@@ -81,10 +81,11 @@ def _has_pending_rollback(environment: Environment) -> bool:
 
 
 def _get_skip_reason(environment: Environment, since: datetime) -> str:
+    """Return why no rollback should be proposed for a breach that started at `since`, or an empty string."""
     if environment.live is None:
-        return "Nobody knows which release is live."
+        return "The live release is unknown."
     if environment.live_since and since < environment.live_since:
-        return f"It began before {environment.live.version} went live, so a rollback would not help."
+        return f"The problem started before {environment.live.version} went live, so a rollback would not help."
     return ""
 
 
@@ -133,7 +134,7 @@ def _try_auto_start(
     except ApplicationError as error:
         reason = error.message
     except IntegrityError:
-        reason = "This release was rolled back automatically once already."
+        reason = "This release has already been rolled back automatically."
     record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=rollback.incident_id, because=reason)
     return None
 

@@ -35,7 +35,7 @@ def create_report(
     """
     may(by, DECLARE, environment).raise_if_denied()
     if incident and incident.environment_id != environment.pk:
-        raise InvalidInputError("That incident is about another environment.", field="incident")
+        raise InvalidInputError("The incident belongs to a different environment.", field="incident")
     incident = incident or Incident.objects.active().filter(environment=environment).order_by("-declared_at").first()
     report = UserReport.objects.create(
         organisation_id=environment.organisation_id,
@@ -50,7 +50,7 @@ def create_report(
         report,
         by=by,
         incident=incident,
-        critical=", and cannot work" if critical else "",
+        critical=" (critical)" if critical else "",
         text=f": {report.text}" if report.text else "",
     )
     return report

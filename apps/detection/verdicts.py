@@ -18,7 +18,7 @@ from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import NotFoundError
 
-VERDICT_LABELS = {True: "right, something was wrong", False: "a false alarm, nothing was wrong"}
+VERDICT_LABELS = {True: "true positive", False: "false positive"}
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> Alarm:
     may_lead(by, incident).raise_if_denied()
     alarm = Alarm.objects.select_for_update().filter(incident=incident).first()
     if alarm is None:
-        raise NotFoundError("No signal raised an alarm about this incident.")
+        raise NotFoundError("No alert found for this incident.")
     if alarm.right is not is_real:
         alarm.right, alarm.judged_by_id, alarm.judged_at = is_real, by.pk, timezone.now()
         alarm.save(update_fields=["right", "judged_by", "judged_at"])
@@ -54,8 +54,8 @@ def count_verdicts(organisation_id: Any, since: datetime, until: datetime) -> Ve
     """Count the verdicts of the alarms raised in a period. One query."""
     alarms = Alarm.objects.filter(organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until)
     counts = alarms.aggregate(
-        judged_right=Count("pk", filter=Q(right=True)),
-        judged_false=Count("pk", filter=Q(right=False)),
-        unjudged=Count("pk", filter=Q(right=None)),
+        real_alarms=Count("pk", filter=Q(right=True)),
+        false_alarms=Count("pk", filter=Q(right=False)),
+        unreviewed=Count("pk", filter=Q(right=None)),
     )
-    return VerdictCounts(counts["judged_right"], counts["judged_false"], counts["unjudged"])
+    return VerdictCounts(**counts)

@@ -41,7 +41,7 @@ def create_watch(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     form = WatchForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
-        messages.success(request, "From now on its rollback is proposed as soon as a trigger is met.")
+        messages.success(request, "Monitoring enabled. A rollback will be proposed when a trigger is met.")
         return redirect("detection:signals")
     return _render_signals_page(request, watch_form=form)
 
@@ -50,7 +50,7 @@ def create_watch(request: Request) -> HttpResponse:
 def end_watch(request: Request, pk: UUID) -> HttpResponse:
     """Turn off automatic proposals for a watch."""
     watches.end(_get_watch_or_404(request, pk), by=request.person)
-    messages.success(request, "Automatic proposals are off there.")
+    messages.success(request, "Automatic proposals disabled.")
     return redirect("detection:signals")
 
 
@@ -61,9 +61,9 @@ def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("detection:signals"))
     form = PreApprovalForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Choose for how long, and how often. Nothing was asked.", field="days")
+        raise InvalidInputError("Select a duration and a maximum frequency. No approval was requested.", field="days")
     pre_approvals.request_approval(watch, by=request.person, **form.cleaned_data)
-    messages.success(request, "Approval requested. Until it is given, each rollback needs its own approval.")
+    messages.success(request, "Pre-approval requested. Until it is granted, each rollback requires approval.")
     return redirect("detection:signals")
 
 
@@ -71,9 +71,9 @@ def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
 def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
     """End a pre-approval. No re-authentication is needed, because this can only stop something."""
     if (pre_approval := pre_approvals.find_current(_get_watch_or_404(request, pk))) is None:
-        raise NotFoundError("There is no automatic start to stop.")
-    pre_approvals.end(pre_approval, by=request.person, reason="somebody ended it")
-    messages.success(request, "Automatic start is off. Each rollback needs approval.")
+        raise NotFoundError("Pre-approval not found.")
+    pre_approvals.end(pre_approval, by=request.person, reason="revoked manually")
+    messages.success(request, "Pre-approval revoked. Each rollback now requires approval.")
     return redirect("detection:signals")
 
 
@@ -82,7 +82,7 @@ def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
     """Set the action taken when one trigger is met."""
     key, mode = (request.POST.get(name, "") for name in ("trigger", "mode"))
     watches.set_mode(_get_watch_or_404(request, pk), by=request.person, key=key, mode=mode)
-    messages.success(request, f"When it is met: {MODE_LABELS[mode].lower()}.")
+    messages.success(request, f"Trigger action set to “{MODE_LABELS[mode]}”.")
     return redirect("detection:signals")
 
 
@@ -102,7 +102,7 @@ def create_rule(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     form = AlertRuleForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
-        messages.success(request, "From the next alert on, it is an incident.")
+        messages.success(request, "Alert rule created. New matching alerts will declare an incident.")
         return redirect("detection:signals")
     return _render_signals_page(request, rule_form=form)
 
@@ -110,7 +110,7 @@ def create_rule(request: Request) -> HttpResponse:
 @require_POST
 def retire_alert_rule(request: Request, pk: UUID) -> HttpResponse:
     alert_rules.retire_rule(get_or_404(AlertRule, request, pk=pk), by=request.person)
-    messages.success(request, "These alerts declare nothing any more.")
+    messages.success(request, "Alert rule deleted.")
     return redirect("detection:signals")
 
 
@@ -120,7 +120,7 @@ def create_user_report(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, DECLARE).raise_if_denied()
     form = UserReportForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
-        messages.success(request, "The report is counted.")
+        messages.success(request, "User report added.")
         return redirect("detection:signals")
     return _render_signals_page(request, report_form=form)
 
@@ -131,7 +131,7 @@ def create_incident_report(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     text, critical = request.POST.get("text", ""), request.POST.get("critical") == "on"
     user_reports.create_report(incident.environment, by=request.person, incident=incident, text=text, critical=critical)
-    messages.success(request, "The report is counted.")
+    messages.success(request, "User report added.")
     return redirect(incident)
 
 
@@ -140,9 +140,11 @@ def create_verdict(request: Request, pk: UUID) -> HttpResponse:
     """Record whether the incident's alarm was real."""
     incident, verdict = get_internal_incident(request, pk), request.POST.get("right")
     if verdict not in {"yes", "no"}:
-        raise InvalidInputError("Say whether the alarm was right: yes or no. Nothing was changed.", field="right")
+        raise InvalidInputError(
+            "Select whether the alert was a real incident or a false positive. Nothing was changed.", field="right"
+        )
     verdicts.set_verdict(incident, by=request.person, is_real=verdict == "yes")
-    messages.success(request, "Thank you: the alarm is judged.")
+    messages.success(request, "Alert review saved.")
     return redirect(incident)
 
 
@@ -153,8 +155,8 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
         request,
         signals_page.get_visible_watches(person),
         search_fields=WATCH_SEARCH_FIELDS,
-        singular="watched playbook",
-        plural="watched playbooks",
+        singular="monitored playbook",
+        plural="monitored playbooks",
     )
     rule_page = search_queryset(
         request,

@@ -40,6 +40,7 @@ def poll_watch(watch_id: UUID) -> bool:
         get_trigger_key(trigger): (trigger, read_metric(watch.environment, trigger)) for trigger in list_triggers(watch)
     }
     states = _store_readings(watch, readings)
+    # Act on at most one met trigger, preferring one in auto mode. Triggers that are off are ignored.
     met_by_mode = {watch.modes.get(key, AUTO): (readings[key][0], state) for key, state in states.items() if state.met}
     if met_trigger := met_by_mode.get(AUTO) or met_by_mode.get(SUGGEST):
         trigger_response.handle_met_trigger(watch, *met_trigger, allow_auto_start=AUTO in met_by_mode)
@@ -48,6 +49,7 @@ def poll_watch(watch_id: UUID) -> bool:
 
 @transaction.atomic
 def _claim(watch_id: UUID) -> Watch | None:
+    """Claim a due watch by moving its next check to the lease expiry. Return None if it is not due or is locked."""
     now = database_now()
     rows = Watch.objects.select_for_update(skip_locked=True, of=("self",))
     watch = rows.filter(pk=watch_id, ended_at=None, look_at__lte=now).first()

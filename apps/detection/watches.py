@@ -47,7 +47,7 @@ def start(playbook: Playbook, environment: Environment, *, by: Person, severity:
                 look_at=database_now(),
             )
     except IntegrityError:
-        raise ApplicationError(f"{playbook.name} is watched in {environment} already. Nothing was changed.") from None
+        raise ApplicationError(f"{playbook.name} is already monitored in {environment}. Nothing was changed.") from None
     record_event(events.WATCH_STARTED, watch, by=by, playbook=playbook.name, environment=str(environment))
     return watch
 
@@ -59,7 +59,7 @@ def end(watch: Watch, *, by: Person) -> Watch:
     watch = lock(watch)
     if watch.ended_at is None:
         if pre_approval := pre_approvals.find_current(watch):
-            pre_approvals.end(pre_approval, by=by, reason="its triggers are no longer watched")
+            pre_approvals.end(pre_approval, by=by, reason="monitoring was disabled")
         watch.ended_at = timezone.now()
         watch.save(update_fields=["ended_at"])
         record_event(events.WATCH_ENDED, watch, by=by, playbook=watch.playbook.name, environment=str(watch.environment))
@@ -76,9 +76,9 @@ def set_mode(watch: Watch, *, by: Person, key: str, mode: str) -> Watch:
     watch = lock(watch)
     trigger = next((candidate for candidate in list_triggers(watch) if get_trigger_key(candidate) == key), None)
     if trigger is None:
-        raise InvalidInputError("The playbook has no such trigger any more. Nothing was changed.", field="trigger")
+        raise InvalidInputError("This trigger no longer exists in the playbook. Nothing was changed.", field="trigger")
     if mode not in MODE_LABELS:
-        raise InvalidInputError(f"The mode is one of {', '.join(MODE_LABELS)}. Nothing was changed.", field="mode")
+        raise InvalidInputError(f"Mode must be one of: {', '.join(MODE_LABELS)}. Nothing was changed.", field="mode")
     if watch.modes.get(key, AUTO) != mode:
         watch.modes = {**watch.modes, key: mode}
         watch.save(update_fields=["modes"])
@@ -112,13 +112,13 @@ def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:
     definition = get_definition(playbook.published)
     connected_roles = frozenset(environment.connections.values_list("role", flat=True))
     if missing_roles := sorted(definition.required_roles - connected_roles):
-        return f"{environment} has no connection for {', '.join(missing_roles)}, which {playbook.name} needs."
+        return f"{playbook.name} requires connections that {environment} does not have: {', '.join(missing_roles)}."
     if required_inputs := [
         playbook_input.title or playbook_input.name
         for playbook_input in definition.inputs
         if playbook_input.required and playbook_input.default in (None, "")
     ]:
-        return f"{playbook.name} needs to be told by a person: {', '.join(required_inputs)}."
+        return f"{playbook.name} has required inputs with no default value: {', '.join(required_inputs)}."
     if not any(is_measurable(trigger) and is_readable(environment, trigger) for trigger in definition.triggers):
-        return f"{playbook.name} has no trigger whose number can be read in {environment}."
+        return f"{playbook.name} has no triggers that can be measured in {environment}."
     return ""

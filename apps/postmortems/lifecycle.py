@@ -34,7 +34,9 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
     if existing := Postmortem.objects.filter(incident=incident).first():
         return existing
     if incident.resolved_at is None:
-        raise ApplicationError("This incident goes on. Nothing was written. Resolve it first.", state=incident.state)
+        raise ApplicationError(
+            "Resolve the incident before starting its post-mortem. Nothing was changed.", state=incident.state
+        )
     postmortem = Postmortem.objects.create(organisation_id=incident.organisation_id, incident=incident)
     _create_revision(postmortem, 1, by, build_initial_content(incident))
     record_event(events.STARTED, postmortem, by=by, incident=incident)
@@ -53,14 +55,14 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     cleaned, latest = _clean_changes(postmortem, changes), postmortem.latest_revision
     base = postmortem.wordings.filter(number=based_on).first()
     if base is None:
-        raise InvalidInputError("There is no such revision of this post-mortem.", field="based_on")
+        raise InvalidInputError("Post-mortem revision not found.", field="based_on")
     edits = {name: value for name, value in cleaned.items() if value != getattr(base, name)}
     conflicts = [name for name in edits if getattr(latest, name) not in (getattr(base, name), edits[name])]
     if conflicts:
         raise ApplicationError(
             (
-                f"Meanwhile “{_get_section_title(conflicts[0])}” was changed by somebody else. Nothing was kept. "
-                "Put both together."
+                f"Another user edited “{_get_section_title(conflicts[0])}” while you were editing. Your "
+                "changes were not saved. Merge both versions and save again."
             ),
             code="changed_meanwhile",
             number=latest.number,
@@ -93,7 +95,7 @@ def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     may_lead(by, postmortem.incident).raise_if_denied()
     latest = postmortem.latest_revision
     if latest.author_id == by.pk:
-        raise ForbiddenError("You wrote the newest revision. Somebody else has to read it.")
+        raise ForbiddenError("You wrote the latest revision, so another user must review it.")
     _require_latest(latest, number)
     transition(postmortem, PostmortemState.REVIEWED)
     postmortem.reviewer, postmortem.reviewed_at = by, timezone.now()
@@ -123,7 +125,8 @@ def _lock(postmortem: Postmortem) -> Postmortem:
 def _require_latest(latest: Wording, number: int) -> None:
     if latest.number != number:
         raise ApplicationError(
-            f"{latest.author.name} has changed it since you read it. Nothing was done. Read revision {latest.number}.",
+            f"{latest.author.name} has edited the post-mortem since you opened it. Nothing was changed. "
+            f"Review revision {latest.number}.",
             number=latest.number,
         )
 
@@ -140,9 +143,11 @@ def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[s
 
 
 def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list[int]:
+    # Sequence numbers must fit a PostgreSQL bigint.
     if len(numbers) > timeline_selection.MAX_EVENTS or any(not 0 < number < 2**63 for number in numbers):
         raise InvalidInputError(
-            f"Choose at most {timeline_selection.MAX_EVENTS} events by their numbers.", field=TIMELINE_FIELD
+            f"Select at most {timeline_selection.MAX_EVENTS} events, using valid sequence numbers.",
+            field=TIMELINE_FIELD,
         )
     known_numbers = {event.seq for event in timeline_selection.get_selected(postmortem.incident, numbers)}
     if unknown_numbers := sorted(set(numbers) - known_numbers):
@@ -161,4 +166,4 @@ def _get_content(wording: Wording) -> dict[str, Any]:
 
 
 def _get_section_title(name: str) -> str:
-    return SECTION_TITLES.get(name, "The timeline")
+    return SECTION_TITLES.get(name, "Timeline")

@@ -16,10 +16,10 @@ from apps.timeline.models import Event
 MEETING_DURATION = timedelta(hours=1)
 MAX_MEETING_DELAY = timedelta(hours=24)  # after resolution, while memories are fresh
 AGENDA = (
-    "1. What happened, by the timeline",
-    "2. Root cause: why did it fail, what did testing miss, how did it pass the gates?",
-    "3. What prevents it, who does it, until when?",
-    "4. What do we change in how we work?",
+    "1. Timeline review",
+    "2. Root cause: why did it fail, what did testing miss, and how did it pass the CI/CD gates?",
+    "3. Action items, owners and due dates",
+    "4. Process improvements",
 )
 
 
@@ -45,7 +45,7 @@ def render_calendar(incident: Incident, starts_at: datetime, people: list[Person
         f"DTSTAMP:{icalendar.format_utc(timezone.now())}",
         f"DTSTART:{icalendar.format_utc(starts_at)}",
         f"DTEND:{icalendar.format_utc(starts_at + MEETING_DURATION)}",
-        f"SUMMARY:{icalendar.escape_text(f'Post-mortem of {incident.reference}: {incident.title}')}",
+        f"SUMMARY:{icalendar.escape_text(f'{incident.reference} post-mortem: {incident.title}')}",
         f"DESCRIPTION:{icalendar.escape_text(chr(10).join([*AGENDA, '', postmortem_url]))}",
         f"URL:{postmortem_url}",
         f"ORGANIZER;CN={_quote_name(by)}:mailto:{by.email}",

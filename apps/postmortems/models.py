@@ -11,11 +11,11 @@ from apps.postmortems.states import PostmortemState
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 SECTION_TITLES = {
-    "summary": "What happened",
-    "impact": "Who felt it, and how",
-    "causes": "Why it happened",
+    "summary": "Summary",
+    "impact": "Impact",
+    "causes": "Root cause",
     "went_well": "What went well",
-    "went_badly": "What went badly",
+    "went_badly": "What went wrong",
 }
 
 

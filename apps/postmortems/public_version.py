@@ -19,7 +19,7 @@ from apps.timeline.models import Event
 TIMELINE_SECTION = "timeline"
 SECTIONS = {**SECTION_TITLES, TIMELINE_SECTION: "Timeline"}
 DEFAULT_SECTIONS = ("summary", "impact", "causes", TIMELINE_SECTION)
-PERSON_REPLACEMENT, CLIENT_REPLACEMENT, REDACTED = "a colleague", "a client", "[left out]"
+PERSON_REPLACEMENT, CLIENT_REPLACEMENT, REDACTED = "a colleague", "a client", "[redacted]"
 URL_OR_EMAIL_RE = re.compile(r"https?://\S+|[\w.+-]+@[\w-]+(?:\.[\w-]+)+")
 REFERENCE_RE = re.compile(r"\b(?:INC|RB)-\d+\b")
 BRACKETED_REFERENCE_RE = re.compile(rf" \({REFERENCE_RE.pattern}\)")
@@ -42,9 +42,8 @@ def render_public_document(incident: Incident, wording: Wording, sections: Itera
 def _build_public_timeline(incident: Incident) -> list[str]:
     """Return the timeline as external readers saw it during the incident. It contains no names."""
     zone = get_organisation_time_zone(incident.organisation)
-    events = streams.get_visible_events(incident.pk, streams.EXTERNAL).filter(
-        revises=None
-    )  # shown via the original event
+    # Skip correction events: their text is applied to the original event.
+    events = streams.get_visible_events(incident.pk, streams.EXTERNAL).filter(revises=None)
     public_events = (
         (timezone.localtime(event.occurred_at, zone), serialize_public_event(streams.apply_corrections(event)))
         for event in events
@@ -55,6 +54,7 @@ def _build_public_timeline(incident: Incident) -> list[str]:
 
 
 def _redact(incident: Incident, text: str) -> str:
+    """Replace the names of clients and users, incident and rollback references, URLs and email addresses."""
     people = list(Person.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     actor_names = Event.objects.for_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)

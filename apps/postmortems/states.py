@@ -33,8 +33,10 @@ def transition(postmortem: Postmortem, new_state: str) -> None:
     """Set the new state without saving. Raises `ApplicationError` if the transition is not allowed."""
     if new_state not in TRANSITIONS[postmortem.state]:
         current = S(postmortem.state)
-        review_hint = " Somebody else has to read it first." if current == S.DRAFT else ""
+        review_hint = " Another user must review it first." if current == S.DRAFT else ""
         raise ApplicationError(
-            f"This post-mortem is {current.label.lower()}. Nothing was changed.{review_hint}", state=current.value
+            f"This action is not available for a {current.label.lower()} post-mortem. Nothing was "
+            f"changed.{review_hint}",
+            state=current.value,
         )
     postmortem.state = new_state

@@ -15,7 +15,7 @@ from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
 from apps.communications.models import Notice
-from apps.postmortems.follow_ups import CHECKLIST_TITLE, get_issue_key
+from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
@@ -33,13 +33,12 @@ def handle_webhook(sender: Any, *, connection: Connection, payload: Mapping[str,
     tracker = _get_tracking_provider(connection)
     if tracker is None:
         return
-    access = ConnectionConfig(
-        connection.base_url, connection.settings, {}, connection.name
-    )  # no request, so no credentials
-    for issue_status in tracker.standings_told(access, payload):
+    # Parsing the payload makes no request, so no credentials are needed.
+    config = ConnectionConfig(connection.base_url, connection.settings, {}, connection.name)
+    for issue_status in tracker.standings_told(config, payload):
         if issue_status.closed:
             for item, notice in _iter_open_tasks(connection):
-                if tracker.issue_at(access, notice.external_url) == issue_status.name:
+                if tracker.issue_at(config, notice.external_url) == issue_status.name:
                     _close_task(item, notice, issue_status)
 
 
@@ -60,11 +59,11 @@ def poll_due_issues() -> int:
 def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notice) -> bool:
     """Close the task if its issue is closed. An unreadable issue is retried in a later round."""
     try:
-        access = credentials.load_config(notice.required_connection)
-        issue_name = tracker.issue_at(access, notice.external_url)
-        issue_status = tracker.standing(access, issue_name) if issue_name else None
+        config = credentials.load_config(notice.required_connection)
+        issue_name = tracker.issue_at(config, notice.external_url)
+        issue_status = tracker.standing(config, issue_name) if issue_name else None
     except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
-        logger.info("The issue of a task could not be read: %s", error)
+        logger.info("Could not fetch the tracker issue for an action item: %s", error)
         return False
     return issue_status is not None and issue_status.closed and _close_task(item, notice, issue_status)
 
@@ -82,7 +81,7 @@ def _close_task(item: Item, notice: Notice, issue_status: IssueStatus) -> bool:
 
 def _iter_open_tasks(connection: Connection | None = None) -> Iterator[tuple[Item, Notice]]:
     """Yield `(item, notice)` for each open task that has an issue, optionally for one connection only."""
-    items = Item.objects.filter(state=OPEN, checklist__title=CHECKLIST_TITLE)
+    items = Item.objects.filter(state=OPEN, checklist__title__in=CHECKLIST_TITLES)
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     open_items = {get_issue_key(item): item for item in items}

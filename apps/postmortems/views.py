@@ -76,7 +76,7 @@ def postmortem_detail(request: Request, pk: UUID) -> HttpResponse:
 def create_postmortem(request: Request, pk: UUID) -> HttpResponse:
     """Start the postmortem with a generated first draft."""
     lifecycle.start(get_internal_incident(request, pk), by=request.person)
-    messages.success(request, "The first draft is made of what the record knows. Add what it cannot know.")
+    messages.success(request, "Draft generated from the timeline. Add the impact and root cause.")
     return redirect("postmortems:edit", pk)
 
 
@@ -113,7 +113,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
             ]
             form.data = {**changes, "based_on": error.extra.get("number", cleaned_data["based_on"])}
         else:
-            messages.success(request, "Kept.")
+            messages.success(request, "Post-mortem saved.")
             return redirect("postmortems:postmortem", pk)
     return render(request, "postmortems/edit.html", {**context, "form": form}, status=422 if form.errors else 200)
 
@@ -172,7 +172,7 @@ def review_postmortem(request: Request, pk: UUID) -> HttpResponse:
     """Approve the revision that the user has read."""
     postmortem = _get_postmortem(get_internal_incident(request, pk))
     lifecycle.review(postmortem, by=request.person, number=_get_posted_revision_number(request))
-    messages.success(request, "You have read it. It can be published now.")
+    messages.success(request, "Post-mortem reviewed and ready to publish.")
     return redirect("postmortems:postmortem", pk)
 
 
@@ -181,7 +181,7 @@ def publish_postmortem(request: Request, pk: UUID) -> HttpResponse:
     """Publish the reviewed revision."""
     postmortem = _get_postmortem(get_internal_incident(request, pk))
     lifecycle.publish(postmortem, by=request.person, number=_get_posted_revision_number(request))
-    messages.success(request, "The post-mortem is published.")
+    messages.success(request, "Post-mortem published.")
     return redirect("postmortems:postmortem", pk)
 
 
@@ -194,7 +194,9 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     form = _build_task_form(request, incident, request.POST)
     if form.is_valid():
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
-        messages.success(request, "The task is added. It stands among what was promised until somebody ticks it.")
+        messages.success(
+            request, "Action item added. It is tracked with the incident's follow-ups until it is completed."
+        )
         return redirect("postmortems:postmortem", pk)
     context = {
         "incident": incident,
@@ -241,7 +243,7 @@ def _get_requested_revision(request: Request, postmortem: Postmortem) -> Wording
         return postmortem.latest_revision
     wording = postmortem.wordings.select_related("author").filter(number=revision_number).first()
     if wording is None:
-        raise NotFoundError("There is no such revision of this post-mortem.")
+        raise NotFoundError("Post-mortem revision not found.")
     return wording
 
 
@@ -249,5 +251,5 @@ def _get_posted_revision_number(request: Request) -> int:
     """Return the number of the revision that the user was viewing."""
     form = RevisionNumberForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Say which revision you have read. Nothing was done.", field="number")
+        raise InvalidInputError("A valid revision number is required. Nothing was changed.", field="number")
     return int(form.cleaned_data["number"])

@@ -129,7 +129,7 @@ def _validate_payload(world: World, status_page: dict[str, Any], payload: dict[s
         if component_id not in status_page["components"] or status not in COMPONENT_STATUSES:
             raise api_error(world, 422, f"Component {component_id} cannot be {status}")
     if set(payload.get("component_ids") or []) - set(status_page["components"]):
-        raise api_error(world, 422, "Component ids are not of this page")
+        raise api_error(world, 422, "Component ids do not belong to this page")
 
 
 def _apply_changes(

@@ -82,7 +82,7 @@ def _build_open_incidents(organisation: Organisation, component_id: str, epoch: 
         "id": f"{OPEN_INCIDENT_ID}u1",
         "incident_id": OPEN_INCIDENT_ID,
         "status": "investigating",
-        "body": "We are looking into it.",
+        "body": "We are investigating this issue.",
         "created_at": timestamp,
         "display_at": timestamp,
         "deliver_notifications": True,
@@ -91,7 +91,7 @@ def _build_open_incidents(organisation: Organisation, component_id: str, epoch: 
     incident = {
         "id": OPEN_INCIDENT_ID,
         "page_id": get_page_id(organisation),
-        "name": "Digests are late",
+        "name": "Delayed digests",
         "status": "investigating",
         "impact_override": "minor",
         "created_at": timestamp,

@@ -11,7 +11,7 @@ INVOKE_PATH = "/powerautomate/automations/direct/workflows/{workflow}/triggers/m
 
 GREETING = {
     "id": "1700000000100",
-    "card": {"type": "AdaptiveCard", "body": [{"type": "TextBlock", "text": "The Rollback Portal is connected."}]},
+    "card": {"type": "AdaptiveCard", "body": [{"type": "TextBlock", "text": "Rollback Portal is connected."}]},
     "thread": "",
     "edited": False,
 }

@@ -23,11 +23,11 @@ def channel_page(world: World, request: Request, organisation: str) -> Response:
             return html_response(
                 render_document(
                     title,
-                    body + (messages_html or "<p>Nothing has been said here yet.</p>"),
+                    body + (messages_html or "<p>No messages yet.</p>"),
                     refresh_seconds=REFRESH_SECONDS,
                 )
             )
-    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
+    return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
 def _render_message(message: dict[str, Any]) -> str:
