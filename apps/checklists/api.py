@@ -29,7 +29,7 @@ class NewTick(rest_api.Body):
     evidence: str = ""
 
 
-@router.get("/incidents/{id}/checklists", response=dict, summary="What people tick, with who, when and evidence")
+@router.get("/incidents/{id}/checklists", response=dict, summary="List an incident's checklists")
 def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Returns the incident's checklists in creation order."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -38,7 +38,7 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     return rest_api.paginate(request, checklists, order="id", render=_serialize_checklist)
 
 
-@router.post("/checklist-items/{id}/ticks", response={201: dict}, summary="Tick an item")
+@router.post("/checklist-items/{id}/ticks", response={201: dict}, summary="Set a checklist item's result")
 @rest_api.idempotent
 def create_tick(request: Request, id: str, body: NewTick) -> Status:
     """The full history is retained; the latest entry determines the item's state."""

@@ -42,10 +42,8 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         if event := closure_events.get(str(item.pk)):
             completed_at, evidence = event.occurred_at, event.details.get("url") or event.text
         elif (completion := item.latest_completion) and item.state != "open":
-            completed_at, evidence = (
-                completion.at,
-                completion.evidence or completion.note or f"Ticked by {completion.person.name}",
-            )
+            completed_at = completion.at
+            evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"
         yield FollowUp(item.text, item.assignee_label, item.due_at, completed_at, evidence, _get_item_url(item))
 
 

@@ -84,7 +84,7 @@ def add_item(
     text = clean_text(text, "text", limit=MAX_ITEM_LENGTH)
     if owner is not None and not owner.active:
         raise InvalidInputError(
-            f"{owner.name} has left. Nothing was added. Choose somebody who is here.", field="owner"
+            f"The item was not added because {owner.name} is deactivated. Select an active user.", field="owner"
         )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
     existing = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
@@ -123,7 +123,7 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     if latest and not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
         return latest
     if latest is None and result == UNDONE and not item.is_closed_externally:
-        raise InvalidInputError("Nobody has ticked this item yet, so there is nothing to reopen.", field="result")
+        raise InvalidInputError("This item is already open.", field="result")
     apply_result(item, result)
     item.save(update_fields=["state"])
     completion = Tick.objects.create(
@@ -178,6 +178,7 @@ def close_from_tracker(
 
 
 def _is_duplicate(completion: Tick, by: Person, result: str, note: str, evidence: str) -> bool:
+    """Return True if the new result adds nothing to the latest completion."""
     if completion.result != result:
         return False
     return not (note or evidence) or (completion.person_id, completion.note, completion.evidence) == (

@@ -16,5 +16,5 @@ STATE_BY_RESULT = {DONE: DONE, NOT_APPLICABLE: NOT_APPLICABLE, UNDONE: OPEN}  # 
 def apply_result(item: Item, result: str) -> None:
     """Set the item's state from `result` without saving. Raises InvalidInputError for an unknown result."""
     if result not in STATE_BY_RESULT:
-        raise InvalidInputError("The result is done, not_applicable or undone.", field="result")
+        raise InvalidInputError("Invalid result: expected done, not_applicable or undone.", field="result")
     item.state = STATE_BY_RESULT[result]

@@ -21,7 +21,7 @@ from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
 from apps.incidents.page.situation import build_header_context
 from apps.timeline.exceptions import NotFoundError
 
-RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Still open after all"))
+RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Reopen"))
 
 
 class ItemResultForm(forms.Form):
@@ -34,7 +34,7 @@ class ItemResultForm(forms.Form):
         required=False,
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="An address, numbers, whatever proves it.",
+        help_text="A URL, metrics or other supporting details.",
     )
 
 
@@ -75,11 +75,11 @@ def _get_item_or_404(request: Request, item_id: Any) -> Item:
     try:
         pk = UUID(str(item_id))
     except ValueError:
-        raise NotFoundError("There is no such item here.")
+        raise NotFoundError("Checklist item not found.")
     items = Item.objects.select_related("checklist__incident__service").prefetch_related("ticks__person")
     item = filter_visible_to(items.filter(pk=pk), request.person).first()
     if item is None:
-        raise NotFoundError("There is no such item here.")
+        raise NotFoundError("Checklist item not found.")
     may(request.person, SEE_INTERNAL, item).raise_if_denied()
     return item
 

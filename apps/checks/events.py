@@ -3,8 +3,8 @@
 from apps.timeline.event_kinds import register_event_kind
 
 ERROR_RATE_EXCEEDED = register_event_kind(
-    "environment.errors_risen", "Errors of {environment} are above {limit}: {percent} of requests fail"
+    "environment.errors_risen", "Error rate for {environment} is above the {limit} threshold: {percent}"
 )
 ERROR_RATE_RECOVERED = register_event_kind(
-    "environment.errors_fallen", "Errors of {environment} are below {limit} again: {percent} of requests fail"
+    "environment.errors_fallen", "Error rate for {environment} is back below the {limit} threshold: {percent}"
 )

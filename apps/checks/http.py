@@ -1,6 +1,6 @@
 """HTTP checks against public URLs. Sends no credentials and follows no redirects.
 
-URLs are user input, so the SSRF rules of reference rows 38 to 42 apply: only HTTPS on the default port unless the
+URLs are user input, so SSRF protection applies: only HTTPS on the default port unless the
 operator has allowed the URL, at most 64 KB read within 5 seconds, and only a short excerpt displayed.
 """
 
@@ -62,9 +62,9 @@ class ProbeResult:
 
     @property
     def summary(self) -> str:
-        """A short description, such as "/share answered 500"."""
+        """A short description, such as "/share returned 500"."""
         path = "/" + self.url.split("://", 1)[-1].partition("/")[2]
-        return f"{path} answered {self.response.status}" if self.response else self.error
+        return f"{path} returned {self.response.status}" if self.response else self.error
 
 
 def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult:
@@ -77,7 +77,7 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
     if not url:
         return CheckResult(
             False,
-            f"{environment} has no public address, so it cannot be checked. Enter one.",
+            f"Cannot run the check because {environment} has no public URL. Add one in the environment settings.",
             unreadable=True,
         )
     threshold = check.get("failing_percent")
@@ -97,7 +97,7 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
 def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
     method = str(check.get("method") or "GET").upper()
     if method not in ALLOWED_METHODS:
-        return CheckResult(False, f"A check cannot use the method {method}.", unreadable=True)
+        return CheckResult(False, f"Unsupported HTTP method for a check: {method}.", unreadable=True)
     try:
         response = fetch(url, method)
     except ProviderError as error:
@@ -125,9 +125,8 @@ def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
     configured_paths, repeat_count = probe_config.get("paths"), probe_config.get("times")
     paths = [path for path in configured_paths if isinstance(path, str)] if isinstance(configured_paths, list) else []
     paths = paths or [str((environment.serving or {}).get("path") or "/")]
-    repeat_count = max(
-        repeat_count if isinstance(repeat_count, int) and repeat_count > 0 else 1, -(-min_count // len(paths))
-    )
+    min_repeat_count = -(-min_count // len(paths))  # ceiling division
+    repeat_count = max(repeat_count if isinstance(repeat_count, int) and repeat_count > 0 else 1, min_repeat_count)
     return [build_url(environment, {"path": path}) for path in (paths * repeat_count)[:MAX_REQUESTS_PER_ROUND]]
 
 
@@ -154,7 +153,7 @@ def _check_error_rate(environment: Environment, threshold: float) -> CheckResult
         return CheckResult(False, results[0].error, (("unknown", results[0].error),), unreadable=True)
     failures = [result for result in results if result.failed]
     error_rate = 100.0 * len(failures) / len(results)
-    text = f"{len(failures)} of {len(results)} requests failed, {error_rate:.3g} % (limit {threshold:g} %)."
+    text = f"{len(failures)} of {len(results)} requests failed: {error_rate:.3g}% (threshold {threshold:g}%)."
     text += f" {failures[0].summary}." if failures else ""
     mark = "done" if error_rate <= threshold else "failed"
     return CheckResult(error_rate <= threshold, text, ((mark, text),), failing_percent=error_rate)
@@ -175,6 +174,7 @@ def json_contains(actual: Any, expected: Any) -> bool:
         return isinstance(actual, Mapping) and all(
             key in actual and json_contains(actual[key], member) for key, member in expected.items()
         )
+    # Without the type comparison, True would equal 1.
     return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
 
 
@@ -182,13 +182,17 @@ def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any
     readings = [_check_status(response, check.get("status"))]
     if expected_text := str(check.get("contains") or ""):
         is_present = expected_text in response.body.decode("utf-8", "replace")
-        readings.append(_build_reading(is_present, f"says “{expected_text}”", f"does not say “{expected_text}”"))
+        readings.append(
+            _build_reading(is_present, f"contains “{expected_text}”", f"does not contain “{expected_text}”")
+        )
     for name, expected in _parse_expected_headers(check.get("header")).items():
         actual = response.headers.get(name.lower())
         is_match = actual is not None and (not expected or actual == expected)
         readings.append(
             _build_reading(
-                is_match, f"{name}: {actual}", f"{name} is {_quote(actual)}, wanted {_quote(expected or 'any')}"
+                is_match,
+                f"{name}: {actual}",
+                f"header {name} is {_quote(actual)}, expected {_quote(expected) if expected else 'any value'}",
             )
         )
     if (expected_json := check.get("json")) is not None:
@@ -199,7 +203,7 @@ def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any
 def _check_status(response: http_client.Response, expected: Any) -> Reading:
     is_match = response.status == int(expected) if expected else response.ok
     return _build_reading(
-        is_match, f"answered {response.status}", f"answered {response.status}, wanted {expected or '2xx'}"
+        is_match, f"returned {response.status}", f"returned {response.status}, expected {expected or '2xx'}"
     )
 
 
@@ -207,12 +211,15 @@ def _check_json(response: http_client.Response, expected: Any) -> Reading:
     try:
         payload = json.loads(response.body)
     except (ValueError, RecursionError):
-        return "failed", "did not answer with JSON"
+        return "failed", "did not return JSON"
     expected_text = json.dumps(expected, ensure_ascii=False)[:MAX_EXCERPT_LENGTH]
-    return _build_reading(json_contains(payload, expected), f"has {expected_text}", f"does not have {expected_text}")
+    return _build_reading(
+        json_contains(payload, expected), f"matches {expected_text}", f"does not match {expected_text}"
+    )
 
 
 def _parse_expected_headers(spec: Any) -> dict[str, str]:
+    """Parse expected headers, given either as a "Name: value" string or as a mapping."""
     if isinstance(spec, str) and spec:
         name, _, value = spec.partition(":")
         return {name.strip(): value.strip()}
@@ -224,10 +231,10 @@ def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
 
 
 def _quote(text: Any) -> str:
-    return "absent" if text is None else f"“{str(text)[:MAX_EXCERPT_LENGTH]}”"
+    return "missing" if text is None else f"“{str(text)[:MAX_EXCERPT_LENGTH]}”"
 
 
 def _format_summary(url: str, response: http_client.Response, readings: tuple[Reading, ...]) -> str:
     failures = [text for mark, text in readings if mark == "failed"]
     path = urlsplit(url).path or "/"
-    return f"{path} {'; '.join(failures or [readings[0][1]])} in {response.seconds * 1000:.0f} ms."
+    return f"{path} {'; '.join(failures or [readings[0][1]])} ({response.seconds * 1000:.0f} ms)."

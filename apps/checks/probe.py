@@ -102,7 +102,7 @@ def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
                   WHERE p.next_at <= %(now)s AND e.public_url <> ''
                   ORDER BY p.next_at LIMIT %(most)s FOR NO KEY UPDATE OF p SKIP LOCKED)
                 UPDATE checks_probe SET next_at = greatest(next_at + due.wanted, %(now)s + due.wanted / 2)
-                FROM due WHERE due.id = checks_probe.id RETURNING environment_id""",  # nosec B608 # only our own numbers are put in
+                FROM due WHERE due.id = checks_probe.id RETURNING environment_id""",  # nosec B608 # interpolates constants only
             {"now": now, "most": limit},
         )
         claimed_ids = [row[0] for row in cursor.fetchall()]
@@ -147,6 +147,7 @@ def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
 
 
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
+    """Summarise a finished round. Requests whose DNS lookup failed are not counted."""
     results = [future.result() for future in finished.probe_futures]
     resolved = [result for result in results if result.dns_resolved]
     failures = [result for result in resolved if result.failed]
@@ -180,6 +181,7 @@ def _record_threshold_crossings(environments_by_id: Mapping[Any, Environment]) -
 
 
 def _is_failing(environment: Environment, error_rate: float, failed_rounds: int, was_failing: bool) -> bool:
+    """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
     return error_rate > environment.error_limit_percent and failed_rounds >= (1 if was_failing else 2)
 
 
@@ -201,8 +203,8 @@ def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
         by=SYSTEM,
         incident=_get_active_incident_id(environment),
         environment=str(environment),
-        limit=f"{environment.error_limit_percent:g} %",
-        percent=f"{recent_errors[0]:.1f} %",
+        limit=f"{environment.error_limit_percent:g}%",
+        percent=f"{recent_errors[0]:.1f}%",
     )
 
 

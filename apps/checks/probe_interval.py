@@ -33,11 +33,10 @@ class ProbeInterval:
     def description(self) -> str:
         """The interval as text, with advice if the probe is falling behind."""
         if self.is_on_schedule:
-            return f"Every {self.configured_seconds:.0f} s."
+            return f"Every {self.configured_seconds:.0f}s."
         return (
-            f"Every {self.actual_seconds:.0f} s instead of every {self.configured_seconds:.0f} s, "
-            "because the workers do not keep up. "
-            "Start another one, or let it be asked less often."
+            f"Every {self.actual_seconds:.0f}s instead of every {self.configured_seconds:.0f}s because the "
+            "workers are overloaded. Add a worker or increase the interval."
         )
 
 

@@ -53,9 +53,13 @@ def get_error_rates_since(environments: Iterable[Any], since: datetime) -> dict[
     """
     rounds = ProbeRound.objects.filter(environment__in=list(environments), at__gte=since).values("environment")
     totals = rounds.annotate(
-        failed=Sum("failures"), made=Sum("requests"), bad=Count("pk", filter=Q(failures__gt=0))
+        failed=Sum("failures"), total=Sum("requests"), failed_rounds=Count("pk", filter=Q(failures__gt=0))
     ).order_by()
-    return {row["environment"]: (100.0 * row["failed"] / row["made"], row["bad"]) for row in totals if row["made"]}
+    return {
+        row["environment"]: (100.0 * row["failed"] / row["total"], row["failed_rounds"])
+        for row in totals
+        if row["total"]
+    }
 
 
 class ErrorSample(NamedTuple):
@@ -82,12 +86,12 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
             [RECENT_ROUND_COUNT, [environment.pk for environment in environments]],
         )
         samples_by_environment = defaultdict(list)
-        for pk, *columns in cursor.fetchall():
-            samples_by_environment[pk].append(ErrorSample(columns[1], columns[2], columns[0]))
+        for pk, measured_at, request_count, failure_count in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
     for environment in environments:
         if sample := _sum_latest_rounds(samples_by_environment[environment.pk], environment.live_since):
             threshold = environment.error_limit_percent
-            text = f"{format_error_rate(sample)} (limit {threshold:g} %)"
+            text = f"{format_error_rate(sample)} (threshold {threshold:g}%)"
             yield (
                 environment.pk,
                 Measurement(
@@ -100,7 +104,7 @@ def format_error_rate(sample: ErrorSample) -> str:
     """Format the error rate as a percentage, or as counts if the sample is small."""
     if sample.request_count < MIN_SAMPLE_SIZE:
         return f"{sample.failure_count} of {sample.request_count} requests failed"
-    return f"{sample.percent:.3g} % of requests fail"
+    return f"{sample.percent:.3g}% error rate"
 
 
 def _sum_latest_rounds(rounds: Sequence[ErrorSample], live_since: datetime | None) -> ErrorSample | None:

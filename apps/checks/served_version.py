@@ -38,7 +38,7 @@ def fetch_version(environment: Environment) -> VersionReading:
     endpoint = environment.serving or {}
     url = http.build_url(environment, endpoint)
     if not url or not (endpoint.get("header") or endpoint.get("json")):
-        return VersionReading(None, f"{environment} does not say how its version can be read.")
+        return VersionReading(None, f"No version endpoint is configured for {environment}.")
     try:
         response = http.fetch(url)
     except ProviderError as error:
@@ -54,10 +54,10 @@ def parse_version(response: Response, endpoint: dict[str, Any]) -> VersionReadin
         else _read_json_path(response, str(endpoint.get("json") or ""))
     )
     if version:
-        return VersionReading(version[:100], f"answers {version[:100]}", response.status)
-    source_label = f"the header {endpoint['header']}" if endpoint.get("header") else f"“{endpoint.get('json')}”"
+        return VersionReading(version[:100], f"is serving {version[:100]}", response.status)
+    source_label = f"the {endpoint['header']} header" if endpoint.get("header") else f"“{endpoint.get('json')}”"
     return VersionReading(
-        None, f"answered {response.status} without {source_label}, so the version cannot be read", response.status
+        None, f"returned {response.status} without {source_label}, so the version is unknown", response.status
     )
 
 
@@ -67,8 +67,8 @@ def check_serving(environment: Environment, deployment: Deployment) -> ServingCh
     if reading.version is None:
         return ServingCheck(UNREADABLE, reading.text)
     if matches_deployment(reading.version, deployment):
-        return ServingCheck(SATISFIED, f"answers {reading.version}", reading.version)
-    return ServingCheck(NOT_YET, f"still answers {reading.version}", reading.version)
+        return ServingCheck(SATISFIED, f"is serving {reading.version}", reading.version)
+    return ServingCheck(NOT_YET, f"is still serving {reading.version}", reading.version)
 
 
 def matches_deployment(version: str, deployment: Deployment) -> bool:

@@ -13,18 +13,18 @@ router = Router(tags=["audit"])
 class Pages(Schema):
     """Keyset pagination by sequence number, oldest first."""
 
-    after: str | None = Field(None, description="The number (seq) of the last event you have.")
+    after: str | None = Field(None, description="Return events after this sequence number (`seq`).")
     limit: int = Field(entries.DEFAULT_PAGE_SIZE, ge=1, le=entries.MAX_PAGE_SIZE)
 
 
-@router.get("/audit", response=dict, summary="The record, with the hashes that prove it")
+@router.get("/audit", response=dict, summary="List audit log events")
 def list_events(request: entries.OrganisationRequest, listing: Query[Pages]) -> entries.EventPage:
     """Lists events, oldest first.
 
     `hash` is the SHA-256 of the concatenation of: the previous hash, `seq`, the SHA-256 of `body`, `actor` in UTF-8,
     and `recorded_at` in microseconds since 1970. Both numbers are 8 bytes, big-endian.
 
-    If `body` contains `"erased": true`, a person's name was removed and the hash is the original one.
+    If `body` contains `"erased": true`, a user's name was removed and the hash is the original one.
     """
     entries.may_read_audit_log(request).raise_if_denied()
     return entries.paginate_events(

@@ -66,7 +66,7 @@ def record_event(
     change.
     """
     if not batch.in_transaction():
-        raise RuntimeError("record() must be called inside the transaction of the change.")
+        raise RuntimeError("record_event() must be called inside the transaction that makes the change.")
     clean_details = {key: _to_json_safe(value) for key, value in details.items()}
     event = Event(
         organisation_id=_get_organisation_id(subject),

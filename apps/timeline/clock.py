@@ -11,7 +11,7 @@ from typing import Any
 from django.db import connection
 from django.db.models import DateTimeField, Func
 
-_frozen_time: ContextVar[datetime | None] = ContextVar("standing", default=None)
+_frozen_time: ContextVar[datetime | None] = ContextVar("frozen_time", default=None)
 
 
 def clock_timestamp() -> Func:

@@ -1,4 +1,4 @@
-"""Tells a database outage from an error that retrying will not fix, and logs each accordingly."""
+"""Distinguishes a database outage from an error that retrying will not fix, and logs each accordingly."""
 
 from __future__ import annotations
 

@@ -78,7 +78,7 @@ def register_read_check(check: Callable[[Any], PermissionResult]) -> None:
 
 def may_read_audit_log(request: HttpRequest) -> PermissionResult:
     """Check whether the requester may read internal events. Denies until a check is registered."""
-    return _read_checks[0](request) if _read_checks else deny("Nobody may read the record yet.")
+    return _read_checks[0](request) if _read_checks else deny("Audit log access is not configured.")
 
 
 def filter_external(events: EventQuerySet) -> EventQuerySet:
@@ -160,5 +160,5 @@ def parse_int_param(request: HttpRequest, name: str, default: int, maximum: int,
     if not (
         raw_value.isascii() and raw_value.isdigit() and len(raw_value) < 20 and minimum <= int(raw_value) <= maximum
     ):
-        raise InvalidInputError(f"{name}: give a whole number from {minimum} to {maximum}.", field=name)
+        raise InvalidInputError(f"Invalid {name}: expected an integer from {minimum} to {maximum}.", field=name)
     return int(raw_value)

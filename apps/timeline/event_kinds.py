@@ -33,7 +33,7 @@ EVENT_KINDS: dict[str, EventKind] = {}
 def register_event_kind(name: str, template: str, visibility: str = "internal", *, verbose: bool = False) -> EventKind:
     """Register an event kind. Raises ValueError if the name is already taken."""
     if name in EVENT_KINDS:
-        raise ValueError(f"The event kind {name} is declared twice.")
+        raise ValueError(f"Event kind {name} is already registered.")
     EVENT_KINDS[name] = EventKind(name, template, visibility, verbose)
     return EVENT_KINDS[name]
 

@@ -2,4 +2,4 @@
 
 from apps.timeline.event_kinds import register_event_kind
 
-AUDIT_LOG_EXPORTED = register_event_kind("record.exported", "The record was written out on the command line{period}.")
+AUDIT_LOG_EXPORTED = register_event_kind("record.exported", "The audit log was exported from the command line{period}.")

@@ -56,4 +56,4 @@ class MakeTables(Operation):
             operation.database_forwards(app_label, schema_editor, from_state, to_state)
 
     def describe(self) -> str:
-        return f"Make {len(self.tables)} tables"
+        return f"Create {len(self.tables)} tables"

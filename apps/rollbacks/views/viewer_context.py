@@ -104,7 +104,9 @@ def get_available_actions(
         "resume_notice": resume_notice,
         "cancel": bool(cancel_permission),
         "denial_reason": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
-        "cancel_summary": f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        "cancel_summary": (
+            f"If you cancel now, {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        )
         if cancel_permission and rollback.state in ACTIVE_STATES
         else "",
     }

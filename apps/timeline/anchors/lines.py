@@ -79,7 +79,7 @@ def read_anchors(path: Path, keys: list[SigningKey]) -> AnchorFile:
     except FileNotFoundError:
         return AnchorFile(path, exists=False)
     except OSError as error:
-        return AnchorFile(path, exists=True, errors=[f"The anchors in {path} cannot be read ({error.strerror})."])
+        return AnchorFile(path, exists=True, errors=[f"Could not read the anchor file {path} ({error.strerror})."])
 
 
 def _wait_for_writer(file: IO[bytes]) -> None:
@@ -99,25 +99,24 @@ def _add_line(anchor_file: AnchorFile, line: bytes, line_number: int, keys: dict
     try:
         anchor = parse_anchor(line.removesuffix(b"\n"), line_number)
     except (ValueError, RecursionError):
-        anchor_file.errors.append(
-            f"Line {line_number} of the anchors in {anchor_file.path} cannot be read as an anchor."
-        )
+        anchor_file.errors.append(f"Line {line_number} of the anchor file {anchor_file.path} is not a valid anchor.")
         return
     earlier_anchors = anchor_file.by_organisation[anchor.organisation]
     if error := _find_error(anchor, earlier_anchors[-1] if earlier_anchors else None, keys):
-        anchor_file.errors.append(f"Line {line_number} of the anchors in {anchor_file.path} {error}")
+        anchor_file.errors.append(f"Line {line_number} of the anchor file {anchor_file.path} {error}")
     earlier_anchors.append(anchor)
 
 
 def _find_error(anchor: Anchor, previous: Anchor | None, keys: dict[str, SigningKey]) -> str:
+    """Validate an anchor's key, signature, link and order. Return the end of an error sentence, or ""."""
     if anchor.key not in keys:
-        return f"is signed by a key that is not here ({anchor.key}); give it in ANCHOR_KEYS after the newest."
+        return f"is signed with an unknown key ({anchor.key}). Add that key to ANCHOR_KEYS, after the current one."
     if not keys[anchor.key].verify(anchor.signed_text, anchor.signature):
-        return "has a signature that does not fit: it was changed, or written by somebody without the key."
+        return "has an invalid signature. The line was modified or written without the signing key."
     if anchor.previous != (previous.digest if previous else None):
-        return f"does not follow the line before it of {anchor.slug}: lines between them are missing or were changed."
+        return f"does not link to the previous anchor for {anchor.slug}. Lines are missing or were modified."
     if previous and anchor.seq <= previous.seq:
-        return f"names number {anchor.seq}, which is not beyond the {previous.seq} of the line before it."
+        return f"has sequence number {anchor.seq}, which must be greater than the previous anchor's ({previous.seq})."
     return ""
 
 

@@ -64,7 +64,7 @@ def _read_key_file(path: Path) -> list[str]:
     except FileNotFoundError:
         return []
     except (OSError, UnicodeDecodeError) as error:
-        raise SigningKeyError(f"The key of the anchors in {path} cannot be read ({error}).") from None
+        raise SigningKeyError(f"Could not read the anchor signing key from {path} ({error}).") from None
 
 
 def _parse_key(encoded_key: str) -> SigningKey:
@@ -72,8 +72,8 @@ def _parse_key(encoded_key: str) -> SigningKey:
         private = Ed25519PrivateKey.from_private_bytes(base64.b64decode(encoded_key, validate=True))
     except (ValueError, binascii.Error):
         raise SigningKeyError(
-            "A key of the anchors is not the base64 of 32 bytes. Correct ANCHOR_KEYS, or put the file "
-            f"{settings.ANCHOR_KEY_FILE} back from your copy."
+            "Invalid anchor signing key: expected 32 bytes encoded as base64. Correct ANCHOR_KEYS, or "
+            f"restore {settings.ANCHOR_KEY_FILE} from a backup."
         ) from None
     public_bytes = private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
     return SigningKey(private, base64.b64encode(public_bytes).decode(), hashlib.sha256(public_bytes).hexdigest()[:16])
@@ -93,6 +93,6 @@ def _create_key_file(path: Path) -> None:
     except FileExistsError:
         return  # another worker created the key first
     except OSError as error:
-        raise SigningKeyError(f"The key of the anchors cannot be written to {path} ({error.strerror}).") from None
+        raise SigningKeyError(f"Could not write the anchor signing key to {path} ({error.strerror}).") from None
     finally:
         temp_path.unlink(missing_ok=True)

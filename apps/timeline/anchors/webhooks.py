@@ -34,7 +34,10 @@ class DeliveryError(Exception):
 
 @dataclass
 class DeliveryState:
-    """A webhook's progress: everything before `offset` was delivered; `digest` hashes the last such line."""
+    """A webhook's progress: everything before `offset` was delivered; `digest` hashes the last such line.
+
+    `taken_at` is the last delivery, `trouble` the current error and `since` its start. The names are stored as JSON.
+    """
 
     host: str
     offset: int = 0
@@ -105,7 +108,7 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
 
 def _record_failure(url: str, state: DeliveryState, message: str) -> None:
     if state.trouble != message:
-        logger.warning("An anchor could not be handed on. %s It is tried again.", message)
+        logger.warning("Anchor webhook delivery failed and will be retried. %s", message)
     state.trouble, state.since = message, state.since or format_timestamp(timezone.now()) or ""
     _save_state(url, state)
 
@@ -121,6 +124,7 @@ def _read_pending_lines(state: DeliveryState) -> list[bytes]:
 
 
 def _matches_saved_offset(file: Any, state: DeliveryState) -> bool:
+    """Return True if the line that ends at the saved offset is still the last one delivered."""
     start = max(0, state.offset - 65536)
     file.seek(start)
     preceding = file.read(state.offset - start)

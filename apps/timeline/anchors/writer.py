@@ -65,7 +65,7 @@ def write_due_anchors(urgent_kinds: Collection[str] = ()) -> int:
             _append_lines(path, fd, lines)
             return len(lines)
     except (OSError, SigningKeyError) as error:
-        logger.error("The record could not be anchored: %s. It is tried again in %s s.", error, TICK_SECONDS)
+        logger.error("Could not anchor the audit log: %s. Retrying in %ss.", error, TICK_SECONDS)
         return 0
 
 
@@ -81,9 +81,8 @@ def _build_anchor_if_due(
     last_anchor = index.by_organisation.get(str(head["organisation_id"]))
     head_hash = bytes(head["hash"]).hex()
     if last_anchor:
-        if (head["seq"], head_hash) == (last_anchor.seq, last_anchor.hash) or not _is_due(
-            last_anchor, now, urgent_kinds
-        ):
+        is_unchanged = (head["seq"], head_hash) == (last_anchor.seq, last_anchor.hash)
+        if is_unchanged or not _is_due(last_anchor, now, urgent_kinds):
             return None
         _log_if_rewritten(head, last_anchor)
         if head["seq"] <= last_anchor.seq:
@@ -113,8 +112,8 @@ def _log_if_rewritten(head: dict[str, Any], last_anchor: Anchor) -> None:
         return
     _reported_mismatches.add(mismatch)
     logger.error(
-        "The record of %s does not hold number %s as it was anchored at %s: it was rewritten, or restored from an "
-        "older copy. Run %s.",
+        "Audit log mismatch for %s: entry %s does not match the anchor written at %s. The log was modified "
+        "or restored from an older backup. Run %s.",
         *(last_anchor.slug, last_anchor.seq, last_anchor.at, settings.CALLED("portal audit verify")),
     )
 
@@ -210,7 +209,7 @@ def _append_lines(path: Path, fd: int, lines: list[bytes]) -> None:
     is_new_file = os.fstat(fd).st_size == 0
     content = b"".join(line + b"\n" for line in lines)
     if os.write(fd, content) != len(content):
-        raise OSError("the disk took only a part of it")
+        raise OSError("incomplete write to the anchor file")
     os.fsync(fd)
     if is_new_file:
         _fsync_directory(path)

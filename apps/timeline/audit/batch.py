@@ -33,7 +33,7 @@ class Batch:
                 yield from ((operation, row_values) for row_values in values)
 
 
-_current_batch: ContextVar[Batch | None] = ContextVar("open", default=None)
+_current_batch: ContextVar[Batch | None] = ContextVar("current_batch", default=None)
 
 
 @contextmanager

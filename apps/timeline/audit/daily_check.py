@@ -63,7 +63,7 @@ def verify_all() -> VerificationReport:
     for missing_id in sorted(set(anchors.by_organisation) - set(map(str, organisation_ids))):
         line_number = anchors.by_organisation[missing_id][0].line
         report.faults.append(
-            f"The organisation {missing_id} was anchored (line {line_number} of the anchors) and is not here."
+            f"Organisation {missing_id} appears in the anchor file (line {line_number}) but not in the database."
         )
     report.faults += anchors.errors[:1]  # later ones often follow from the first
     report.seconds = round(time.monotonic() - started_at, 1)
@@ -98,7 +98,7 @@ def _verify_and_save() -> VerificationReport:
     except signatures.SigningKeyError as error:
         report = VerificationReport(at=format_timestamp(timezone.now()) or "", faults=[str(error)])
     for message in report.faults:
-        logger.error("The daily check of the record: %s", message)
+        logger.error("Daily audit log verification failed: %s", message)
     temp_path = _get_report_path().with_suffix(".part")
     with temp_path.open("w") as file:
         json.dump(asdict(report), file)
@@ -114,6 +114,7 @@ def _get_report_path() -> Path:
 
 def _format_fault(fault: ChainFault, checked_count: int) -> str:
     return (
-        f"The record of organisation {fault.organisation_id} is broken at number {fault.seq}: {fault.message} "
-        f"The {checked_count} before it are whole. Keep the database as it is and compare it with a backup."
+        f"Audit log verification failed for organisation {fault.organisation_id} at entry {fault.seq}. "
+        f"{fault.message} Entries verified before it: {checked_count}. Do not modify the database; compare it "
+        "with a backup."
     )

@@ -20,13 +20,14 @@ FORMAT = "rollback-portal-record"
 VERSION = 1
 VERSION_WITH_ERASURES = 2  # the hashes of erased entries cannot be recomputed
 HASH_RECIPE = (
-    "hash = SHA-256(previous_hash, seq in 8 bytes, SHA-256(body in UTF-8), actor in UTF-8, recorded_at in 8 bytes); "
-    "numbers with the highest byte first; recorded_at in microseconds since 1970-01-01 UTC; previous_hash of number 1 "
-    "is SHA-256(organisation in UTF-8)"
+    "hash = SHA-256(previous_hash, seq in 8 bytes, SHA-256(body in UTF-8), actor in UTF-8, recorded_at in 8 "
+    "bytes); integers are big-endian; recorded_at is in microseconds since 1970-01-01 UTC; previous_hash of "
+    "entry 1 is SHA-256(organisation in UTF-8)"
 )
 ERASURE_HASH_RECIPE = (
-    "; a body with erased: true is what was left when a name was taken out, and its hash is the one from before. The "
-    "newest person.erased has the digest of all of them: SHA-256(for each: previous_hash, hash, SHA-256(body in UTF-8))"
+    "; a body with erased: true had a name removed and keeps its original hash. The latest person.erased "
+    "event holds the digest of all such entries: SHA-256(for each: previous_hash, hash, SHA-256(body in "
+    "UTF-8))"
 )
 
 
@@ -61,7 +62,7 @@ def iter_lines(organisation: Any, since: datetime | None = None, until: datetime
     for row in iter_entries(organisation.pk, last_seq, after_seq):
         yield _format_line(_serialize_entry(row))
     if count_erasures(organisation.pk) != erasure_count:
-        raise ApplicationError("Somebody was erased from the record while it was written out. Write it out again.")
+        raise ApplicationError("A user was erased from the audit log during the export. Run the export again.")
 
 
 def get_period_bounds(

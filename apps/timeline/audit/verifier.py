@@ -35,7 +35,7 @@ SELECT count(*), min(seq), encode(sha256(coalesce(string_agg(
 FROM timeline_event WHERE organisation_id = %s
   AND CASE WHEN body LIKE '%%"erased": true%%' AND body IS JSON OBJECT THEN body::jsonb ? 'erased' END
 """
-ERASURE_MISMATCH_MESSAGE = "From here on, a record from which a name was erased does not say what was left of it then."
+ERASURE_MISMATCH_MESSAGE = "An entry with an erased name, at or after this position, does not match the erasure digest."
 SEQ_STATS_SQL = "SELECT count(*) FILTER (WHERE seq <= %s), max(seq), count(*) - count(seq) FROM timeline_event"
 
 
@@ -124,11 +124,9 @@ def verify_chain(organisation_id: Any, anchors: Iterable[Anchor] = ()) -> tuple[
         if fault:
             return checked_count, ChainFault(organisation_id, checked_count + 1, fault)
         last_anchored_seq = row.seq if row.seq in anchors_by_seq else last_anchored_seq
-        previous_hash, checked_count, has_erasures = (
-            bytes(row.hash or b""),
-            checked_count + 1,
-            has_erasures or row.erased,
-        )
+        previous_hash = bytes(row.hash or b"")
+        checked_count += 1
+        has_erasures = has_erasures or row.erased
     if tail_fault := _find_tail_fault(organisation_id, head, checked_count, previous_hash) or _find_anchor_past_end(
         anchors_by_seq, checked_count
     ):
@@ -153,17 +151,18 @@ def summarize_erasures(organisation_id: Any) -> ErasureSummary:
 
 
 def _find_link_fault(row: ChainEntry, previous_hash: bytes, expected_seq: int) -> str:
+    """Describe a wrong sequence number, link or hash of an entry; empty if it is valid."""
     if row.seq != expected_seq:
-        return f"Number {expected_seq} is missing; the next is {row.seq}."
+        return f"Entry {expected_seq} is missing; the next entry is {row.seq}."
     if row.previous_hash != previous_hash:
-        return "It does not follow the record before it."
+        return "The entry does not link to the previous entry's hash."
     if row.erased and row.hash:
         return ""  # content is checked in `summarize_erasures`
     if (
         row.recorded_micros is None
         or compute_entry_hash(previous_hash, expected_seq, row.body or "", row.actor, row.recorded_micros) != row.hash
     ):
-        return "Its hash does not fit its content."
+        return "The entry's hash does not match its content."
     return ""
 
 
@@ -171,8 +170,8 @@ def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_ancho
     for anchor in anchors:
         if anchor.hash != bytes(row.hash or b"").hex():
             return (
-                f"It is not what was anchored at {anchor.at} (line {anchor.line} of the anchors): something after "
-                f"number {last_anchored_seq} was rewritten."
+                f"The entry does not match the anchor written at {anchor.at} (line {anchor.line} of the "
+                f"anchor file). The log was modified after entry {last_anchored_seq}."
             )
     return ""
 
@@ -180,16 +179,16 @@ def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_ancho
 def _find_tail_fault(organisation_id: Any, head: Head | None, checked_count: int, last_hash: bytes) -> str:
     """Describe a chain that does not end at its head or has stray entries; empty if it is sound."""
     if head and (head.seq != checked_count or bytes(head.hash) != last_hash):
-        return "The newest records are missing: the head names another end."
+        return "The latest entries are missing: the last entry does not match the chain head."
     with connection.cursor() as cursor:
         cursor.execute(f"{SEQ_STATS_SQL} WHERE organisation_id = %s", [checked_count, organisation_id])
         count, max_seq, unnumbered = cursor.fetchone()
     if unnumbered:
-        return f"{unnumbered} records have no number: they were written past the chain."
+        return f"Entries without a sequence number: {unnumbered}. They were written outside the hash chain."
     if count != checked_count:
-        return "A number was given twice."
+        return "Duplicate sequence number found."
     current_head_seq = Head.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
-    return "There are records beyond the end that the head names." if (max_seq or 0) > current_head_seq else ""
+    return "Entries exist beyond the chain head." if (max_seq or 0) > current_head_seq else ""
 
 
 def _find_anchor_past_end(anchors_by_seq: dict[int, list[Anchor]], checked_count: int) -> str:
@@ -197,8 +196,8 @@ def _find_anchor_past_end(anchors_by_seq: dict[int, list[Anchor]], checked_count
         return ""
     anchor = anchors_by_seq[min(missing_seqs)][0]
     return (
-        f"The newest records are missing: number {anchor.seq} was anchored at {anchor.at} "
-        f"(line {anchor.line} of the anchors)."
+        f"The latest entries are missing: entry {anchor.seq} was anchored at {anchor.at} (line {anchor.line} "
+        "of the anchor file)."
     )
 
 
@@ -221,4 +220,4 @@ def _describe_column_mismatch(organisation_id: Any, seq: int) -> str:
         "occurred_at": to_microseconds(event.occurred_at),
     }
     mismatched = [name for name, value in columns.items() if hashed_body.get(name) != value]
-    return f"What it shows differs from what was recorded: {', '.join(mismatched)}." if mismatched else ""
+    return f"These columns do not match the hashed content: {', '.join(mismatched)}." if mismatched else ""

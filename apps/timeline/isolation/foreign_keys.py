@@ -127,7 +127,7 @@ class AddTenantConstraints(Operation):
         """Do nothing: the constraints are dropped with their tables."""
 
     def describe(self) -> str:
-        return "Raise the walls between organisations"
+        return "Add tenant isolation constraints"
 
 
 def _list_tenant_models(app_label: str, state: Any) -> list[type[models.Model]]:

@@ -72,12 +72,13 @@ def unrestricted() -> Iterator[None]:
             _restore_tenant(pg_connection, previous_tenant)
 
 
-def reset_pooled_connection(link: Any) -> None:
+def reset_pooled_connection(pg_connection: Any) -> None:
     """Clear the tenant of a psycopg connection that returns to the pool; its next user may be unrestricted."""
-    if vars(link).get("walled"):
-        link.execute(f"RESET {TENANT_SETTING}")
-        link.commit()
-        link.walled = ""
+    # `walled` is our own attribute on the psycopg connection. It holds the current tenant ID.
+    if vars(pg_connection).get("walled"):
+        pg_connection.execute(f"RESET {TENANT_SETTING}")
+        pg_connection.commit()
+        pg_connection.walled = ""
 
 
 def _restore_tenant(pg_connection: Any, previous_tenant: str) -> None:
@@ -132,7 +133,7 @@ class EnableRowLevelSecurity(Operation):
             schema_editor.execute(f'ALTER TABLE "{table}" DISABLE ROW LEVEL SECURITY')
 
     def describe(self) -> str:
-        return "Raise the second wall between organisations"
+        return "Enable row-level security"
 
 
 def update_policies(_: Any, schema_editor: BaseDatabaseSchemaEditor) -> None:

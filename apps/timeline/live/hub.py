@@ -192,6 +192,7 @@ class Hub:
                 await asyncio.sleep(1)
 
     async def _dispatch_loop(self) -> None:
+        """Broadcast new events after each wake-up or poll interval, and refresh time-dependent topics."""
         while True:
             until_refresh = max(0.0, self.refreshed_at + REFRESH_SECONDS - time.monotonic())
             with contextlib.suppress(TimeoutError):
@@ -202,7 +203,7 @@ class Hub:
                 try:
                     await self._broadcast_new_events(organisation_id)
                 except Exception:
-                    logger.exception("Could not read what is new; the next ring tries again.")
+                    logger.exception("Could not read new events; retrying on the next wake-up.")
             if time.monotonic() - self.refreshed_at >= REFRESH_SECONDS:
                 await self._refresh_topics()
             await asyncio.sleep(COALESCE_SECONDS)
@@ -221,9 +222,10 @@ class Hub:
                         if viewer.credential.key not in valid_keys:
                             viewer.close()
             except Exception:
-                logger.exception("Could not ask who may still watch; asked again in %s s.", CREDENTIAL_CHECK_SECONDS)
+                logger.exception("Could not validate stream credentials; retrying in %ss.", CREDENTIAL_CHECK_SECONDS)
 
     async def _broadcast_new_events(self, organisation_id: UUID) -> None:
+        """Read an organisation's new events and queue the resulting frames for its viewers."""
         events = await self.run_in_thread(
             lambda: list_events_after(organisation_id, self.last_seq.get(organisation_id, 0))
         )
@@ -247,7 +249,7 @@ class Hub:
             try:
                 fragment = await self.run_in_thread(lambda topic=topic: render_if_time_dependent(topic))  # type: ignore[misc]
             except Exception:
-                logger.exception("Could not show a page anew; it is tried again in %s s.", REFRESH_SECONDS)
+                logger.exception("Could not refresh a live page; retrying in %ss.", REFRESH_SECONDS)
                 continue
             if fragment:
                 for viewer in viewers:

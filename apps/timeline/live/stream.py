@@ -95,6 +95,7 @@ def _serialize_page(
 
 
 async def _stream_queued_frames(viewer: Viewer, after: int, allowed: Callable[[], bool]) -> AsyncIterator[str]:
+    """Yield the viewer's frames after `after`, with heartbeats, until the stream closes or access is revoked."""
     checked_at = time.monotonic()
     while True:
         if viewer.recheck_permission.is_set() or time.monotonic() - checked_at > PERMISSION_CHECK_SECONDS:

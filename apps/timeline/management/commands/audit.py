@@ -24,17 +24,17 @@ DateRange = tuple[date | None, date | None]  # first and last day; None means un
 class Command(BaseCommand):
     """Exit 0 if every chain is intact and matches its anchors; otherwise exit 1 with the first bad entry."""
 
-    help = "Recompute every hash chain and compare it with its anchors; export the record; show the anchors' key."
+    help = "Verify the audit log against its anchors, export it, or print the public key for anchors."
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("deed", choices=["verify", "export", "key"], help="what to do with the record")
-        parser.add_argument("--organisation", metavar="SLUG", help="export: only this one's record (all of them)")
+        parser.add_argument("deed", choices=["verify", "export", "key"], help="action to perform")
+        parser.add_argument("--organisation", metavar="SLUG", help="export only this organisation (default: all)")
         for name, boundary in (("--since", "first"), ("--until", "last")):
             parser.add_argument(
-                name, metavar="DAY", type=date.fromisoformat, help=f"export: the {boundary} day, 2026-10-01"
+                name, metavar="DAY", type=date.fromisoformat, help=f"{boundary} day to export, as YYYY-MM-DD"
             )
-        parser.add_argument("--output", metavar="FILE", type=Path, help="export: where to (standard output)")
+        parser.add_argument("--output", metavar="FILE", type=Path, help="file to export to (default: standard output)")
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["deed"] == "verify":
@@ -48,21 +48,22 @@ class Command(BaseCommand):
         try:
             report = daily_check.verify_all()
         except signatures.SigningKeyError as error:
-            raise CommandError(f"{error} The record was not verified.") from None
+            raise CommandError(f"{error} The audit log was not verified.") from None
         if report.faults:
             raise CommandError("\n".join(report.faults))
-        erased_note = f", {report.erased} of them with an erased name" if report.erased else ""
+        erased_note = f" ({report.erased} with an erased name)" if report.erased else ""
         self.stdout.write(
-            f"The record is whole: {report.records} entries verified{erased_note}. {_describe_anchors(report.anchors)}"
+            f"The audit log is intact: {report.records} entries verified{erased_note}. "
+            f"{_describe_anchors(report.anchors)}"
         )
 
     def _export(self, slug: str | None, output: Path | None, days: DateRange) -> None:
         if days[0] and days[1] and days[0] > days[1]:
-            raise CommandError("--since is later than --until. Nothing was written.")
+            raise CommandError("--since must not be later than --until. Nothing was exported.")
         organisations = daily_check.OrganisationModel.objects.order_by("slug")
         organisations = list(organisations.filter(slug=slug) if slug else organisations)
         if slug and not organisations:
-            raise CommandError(f"There is no organisation “{slug}”. Nothing was written.")
+            raise CommandError(f"Organisation “{slug}” not found. Nothing was exported.")
         for organisation in organisations:
             _record_export(organisation, days)
         try:
@@ -80,8 +81,8 @@ class Command(BaseCommand):
         try:
             entry_count = _write_file(path, organisations, days)
         except OSError as error:
-            raise CommandError(f"{path} could not be written ({error.strerror}).") from None
-        self.stderr.write(f"{entry_count} entries of {len(organisations)} organisations were written to {path}.")
+            raise CommandError(f"Could not write {path} ({error.strerror}).") from None
+        self.stderr.write(f"Exported {entry_count} entries from {len(organisations)} organisations to {path}.")
 
     def _print_public_key(self) -> None:
         try:
@@ -92,8 +93,8 @@ class Command(BaseCommand):
 
 def _describe_anchors(anchor_count: int) -> str:
     if anchor_count:
-        return f"It holds all {anchor_count} anchors of {settings.ANCHOR_FILE}."
-    return f"There are no anchors in {settings.ANCHOR_FILE} yet, so only the chains themselves were recomputed."
+        return f"All {anchor_count} anchors in {settings.ANCHOR_FILE} match."
+    return f"No anchors found in {settings.ANCHOR_FILE}, so only the hash chains were verified."
 
 
 @transaction.atomic
@@ -115,7 +116,7 @@ def _write_file(path: Path, organisations: list[Any], days: DateRange) -> int:
                 export.iter_lines(organisation, *export.get_period_bounds(organisation, *days))
             ):
                 file.write(line)
-                entry_count += index > 0
+                entry_count += index > 0  # the first line is the header
         file.flush()
         os.fsync(file.fileno())
     temp_path.replace(path)
