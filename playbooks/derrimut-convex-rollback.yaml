@@ -1,18 +1,18 @@
-# Derrimut: procedure 2, backend functions and schema back. Convex itself has no rollback: a known commit is deployed again.
+# Derrimut: procedure 2, roll back backend functions and schema. Convex has no rollback, so a known commit is redeployed.
 version: 1
 slug: derrimut-convex-rollback
 name: Derrimut Convex rollback
-summary: Deploys the backend functions and the schema of an earlier release again. Data stays as it is.
+summary: Redeploys the backend functions and schema of a previous release. Data is not changed.
 owner: Engineering Lead
 edition: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [convex]
 links:
-  - {title: Application, playbook: derrimut-vercel-rollback}
-  - {title: How Convex keeps and restores data, url: "https://docs.convex.dev/database/backup-restore"}
+  - {title: Application rollback, playbook: derrimut-vercel-rollback}
+  - {title: Convex backup and restore, url: "https://docs.convex.dev/database/backup-restore"}
 contacts:
-  - {name: Convex, reason: the pipeline cannot deploy, email: support@convex.dev}
+  - {name: Convex, reason: pipeline deployment failures, email: support@convex.dev}
 fits: {organisations: [derrimut]}
 
 recovery:
@@ -20,14 +20,14 @@ recovery:
   downtime_minutes: 2
   reach: application
   data_loss: never
-  impact: Backend functions and schema are those of the earlier release.
-  best_for: Functions fail, or answer wrongly, since the last release.
+  impact: Backend functions and schema revert to the previous release.
+  best_for: Backend functions that fail or return incorrect results since the last release.
 when_to_use:
-  - The application is well, but its backend functions fail since the last release.
+  - The frontend is healthy, but backend functions have been failing since the last release.
 when_not_to_use:
-  - Documents of the new release do not fit the old schema. Convex then refuses the old code.
+  - Documents written by the new release do not match the old schema. Convex will reject the deployment.
 safeguards:
-  - The data of now fits the schema of the earlier release.
+  - Current data is compatible with the previous schema.
 
 target_minutes: 45
 rto_minutes: 60
@@ -35,29 +35,29 @@ update_cadence_minutes: 15
 approvals: {any_of: [engineering-lead, cto], due_minutes: 5}
 
 steps:
-  - name: Keep a snapshot of the data               # before the schema changes
+  - name: Export a data snapshot               # before the schema changes
     use: backend.export_snapshot
     gives_up_seconds: 600
-  - name: Deploy the earlier functions again
+  - name: Redeploy the previous functions
     use: backend.redeploy
     with: {commit: "{target.commit}"}
     gives_up_seconds: 900
     losses:
       - name: schema
-        text: The schema goes back too. Fields that only the newer release knows can no longer be written.
-  - name: The backend answers
+        text: The schema is also rolled back. Fields added in the newer release can no longer be written.
+  - name: Check backend health
     check: {use: backend.health, within_seconds: 120}
-  - name: A member is found
+  - name: Check that members can be queried
     check: {use: backend.query, with: {function: "users:count"}, within_seconds: 60}
-  - name: The site works with it
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 60}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "The backend of {service.name} is back at {target.commit} ({target.version}): {incident.title}. {rollback.url}"}
+    with: {text: "The {service.name} backend was rolled back to {target.commit} ({target.version}): {incident.title}. {rollback.url}"}
     on_failure: continue
 
 checklists:
   - title: After the rollback
     items:
-      - {text: The execution logs in Convex show no errors and no schema that does not fit., due_minutes: 15}
-      - {text: "Login, membership page and trainer booking work.", due_minutes: 15}
+      - {text: Verify that the Convex logs show no errors or schema mismatches., due_minutes: 15}
+      - {text: "Verify login, the membership page and trainer booking.", due_minutes: 15}

@@ -1,9 +1,9 @@
-# Derrimut: procedure 3, the database back to a snapshot. Destructive, and always with the CTO's word, at P0 too.
+# Derrimut: procedure 3, restore the database from a snapshot. Destructive; always requires CTO approval, even at P0.
 version: 1
 slug: derrimut-database-restore
 name: Derrimut database restore
 summary: >-
-  Sends visitors to the maintenance page, keeps what is there, puts an earlier snapshot back, and lets visitors in again.
+  Enables maintenance mode, backs up the current data, restores a snapshot, and disables maintenance mode.
 owner: CTO
 edition: 1.0.0
 review_every_days: 31
@@ -11,10 +11,10 @@ language: en-AU
 tags: [convex, database, restore]
 links:
   - Backup strategy
-  - {title: How Convex keeps and restores data, url: "https://docs.convex.dev/database/backup-restore"}
+  - {title: Convex backup and restore, url: "https://docs.convex.dev/database/backup-restore"}
 contacts:
   - {name: CTO, role: cto, reason: approves every restore}
-  - {name: Convex, reason: a restore does not end, email: support@convex.dev}
+  - {name: Convex, reason: stalled restores, email: support@convex.dev}
 fits: {organisations: [derrimut]}
 
 recovery:
@@ -22,16 +22,16 @@ recovery:
   downtime_minutes: 20
   reach: data
   data_loss: always
-  impact: Everything that members did after the snapshot is gone.
-  best_for: Damaged or lost data.
+  impact: All member activity after the snapshot is lost.
+  best_for: Corrupted or lost data.
 when_to_use:
   - Data is corrupted or lost.
 when_not_to_use:
-  - Only the code is wrong. Then the data can stay.
+  - The issue is limited to code and the data is intact.
 decisions:
   - {issue: Database corruption, wrong: [data], severity: P0}
 safeguards:
-  - The maintenance page is part of the live deployment.
+  - The maintenance page is included in the live deployment.
 
 target_minutes: 60
 rto_minutes: 60
@@ -40,40 +40,40 @@ approvals: {all_of: [cto], due_minutes: 10}
 
 inputs:
   snapshot:
-    title: "Snapshot from before the issue, by the number that Convex shows"
+    title: "Convex snapshot ID (from before the issue)"
     required: true
 
 steps:
-  - name: Send visitors to the maintenance page
+  - name: Enable maintenance mode
     use: hosting.maintenance_on
     with: {page: /maintenance.html}
     turns_on: maintenance
-  - name: Tell the team that it begins
+  - name: Announce the restore
     use: chat.post
-    with: {text: "We are restoring the database and need about 30 minutes. {rollback.url}"}
+    with: {text: "Database restore in progress. Estimated duration: 30 minutes. {rollback.url}"}
     on_failure: continue
-  - name: Keep what is there now
+  - name: Back up the current data
     use: backend.export_snapshot
     gives_up_seconds: 300
-  - name: Put the snapshot back                     # the plan says what is lost, and since when
+  - name: Restore the snapshot                      # the plan shows the data loss window
     use: backend.import_snapshot
     with: {snapshot: "{inputs.snapshot}"}
     gives_up_seconds: 1500
-  - name: Members are there again
+  - name: Check that members can be queried
     check: {use: backend.query, with: {function: "users:count"}, within_seconds: 120}
-  - name: Look at the data                          # compared with the snapshot, not with now
+  - name: Verify the restored data                  # against the snapshot, not the current state
     human: >-
-      Look at some members, at active memberships, and at the newest orders from before the snapshot was taken.
-    expect: Everything from before the snapshot is there and right. Later orders are missing.
+      Spot-check members, active memberships, and the last orders placed before the snapshot.
+    expect: All data from before the snapshot is present and correct. Later orders are missing.
     evidence: true
-  - name: Let visitors in again
+  - name: Disable maintenance mode
     use: hosting.maintenance_off
     turns_off: maintenance
-  - name: The site works
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
-  - name: Tell the team that it is done
+  - name: Announce completion
     use: chat.post
-    with: {text: "The restore has finished. We are watching the error rate."}
+    with: {text: "Database restore complete. We are monitoring the error rate."}
     on_failure: continue
 
 verification:
@@ -81,28 +81,28 @@ verification:
     from_minutes: 1
     until_minutes: 15
     checks:
-      - {name: Fewer than 1 % of requests fail, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
+      - {name: Error rate is below 1%, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
 
 messages:
   - name: Restore in progress
     audience: internal
     channel: "#incidents"
-    text: "We are restoring the database and need about 30 minutes."
-  - name: Restored
+    text: "Database restore in progress. Estimated duration: 30 minutes."
+  - name: Restore complete
     audience: internal
     channel: "#incidents"
-    text: The restore has finished. We are watching the error rate.
-  - name: Some changes are missing
+    text: Database restore complete. We are monitoring the error rate.
+  - name: Data loss notice
     audience: stakeholder
-    subject: Some of your latest changes are missing
+    subject: Some of your recent changes may be missing
     text: >-
-      We had to restore our data. Bookings and orders from shortly before the interruption may be missing. We will write
-      to everybody concerned.
+      We restored our database from a backup. Bookings and orders made shortly before the disruption may be missing. We
+      will contact all affected members.
 checklists:
   - title: After the restore
     items:
-      - {text: Write down from when to when data was lost., role: engineering-lead, due_minutes: 60}
-      - {text: Find out which members are affected., role: engineering-lead, due_minutes: 120}
-      - {text: Plan how their data can be recovered., role: engineering-lead, due_minutes: 240}
-      - {text: Tell stakeholders what was lost., role: cto, due_minutes: 240}
-records: [The incident ticket]
+      - {text: Record the start and end of the data loss window., role: engineering-lead, due_minutes: 60}
+      - {text: Identify the affected members., role: engineering-lead, due_minutes: 120}
+      - {text: Plan the recovery of the lost data., role: engineering-lead, due_minutes: 240}
+      - {text: Notify stakeholders of the data loss., role: cto, due_minutes: 240}
+records: [Incident ticket]

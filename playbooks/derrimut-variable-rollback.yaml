@@ -1,8 +1,8 @@
-# Derrimut: procedure 4, an environment variable back to its former value.
+# Derrimut: procedure 4, restore the previous value of an environment variable.
 version: 1
 slug: derrimut-variable-rollback
 name: Derrimut environment variable rollback
-summary: Puts one environment variable back to the value from before it was changed, and deploys again.
+summary: Restores the previous value of one environment variable and redeploys.
 keeps_release: true
 owner: Engineering Lead
 edition: 1.0.0
@@ -16,10 +16,10 @@ recovery:
   downtime_minutes: 0
   reach: settings
   data_loss: never
-  impact: One environment variable has its former value.
-  best_for: A changed environment variable broke something.
+  impact: One environment variable reverts to its previous value.
+  best_for: Failures caused by an environment variable change.
 when_to_use:
-  - An environment variable was changed and something broke.
+  - An environment variable change caused the incident.
 decisions:
   - {issue: Simple configuration error, wrong: [settings], severity: P2}
 
@@ -28,28 +28,28 @@ rto_minutes: 60
 update_cadence_minutes: 15
 approvals: {any_of: [engineering-lead, cto], due_minutes: 5}
 inputs:
-  variable: {title: Variable that was changed, required: true}
-  build: {title: "Build that had the right value, by its id (leave empty: the newest with another value than now)"}
+  variable: {title: Environment variable name, required: true}
+  build: {title: "ID of the build with the correct value (default: the latest build with a different value)"}
 
 steps:
-  - name: Put the former value back                 # of the newest build from before the variable was changed
+  - name: Restore the previous value                # from the latest build before the change
     use: hosting.put_variable_back
     with: {variable: "{inputs.variable}", deployment: "{inputs.build}"}
-  - name: Deploy again
+  - name: Redeploy
     use: hosting.redeploy
     with: {deployment: "{previous.reference}", until: built}
     gives_up_seconds: 900
-  - name: Put the new build into production         # also where production was rolled back before
+  - name: Promote the new build                     # required if production was rolled back earlier
     use: hosting.promote_build
-  - name: The live build has the value
+  - name: Check that the live build uses the restored value
     check: {use: hosting.variables_unchanged, within_seconds: 60}
-  - name: The site works
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
-  - name: Fewer than 1 % of requests fail
+  - name: Check that the error rate is below 1%
     check: {use: errors.error_rate, with: {window_minutes: 1, below: 1}, within_seconds: 600}
-    usual_seconds: 120                              # only what comes after the change is counted
+    usual_seconds: 120                              # only requests after the change count
 
 checklists:
   - title: After the change
     items:
-      - {text: Try what was broken., due_minutes: 15}
+      - {text: Retest the affected functionality., due_minutes: 15}

@@ -1,23 +1,23 @@
-# Derrimut: procedure 1 of the team's plan, application code back to the previous version.
+# Derrimut: procedure 1 of the team's plan, roll back application code to the previous version.
 version: 1
 slug: derrimut-vercel-rollback
 name: Derrimut Vercel rollback
-summary: Reverts the application code to the previous version in about 5 minutes. The database is not touched.
+summary: Reverts the application code to the previous version in about 5 minutes. The database is not changed.
 owner: Engineering Lead
 edition: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [vercel]
 links:
-  - {title: Backend functions, playbook: derrimut-convex-rollback}
+  - {title: Backend rollback, playbook: derrimut-convex-rollback}
   - {title: Database restore, playbook: derrimut-database-restore}
-  - {title: Environment variable, playbook: derrimut-variable-rollback}
+  - {title: Environment variable rollback, playbook: derrimut-variable-rollback}
   - Incident response plan
 contacts:
-  - {name: Engineering Lead, role: engineering-lead, reason: approves P1}
-  - {name: CTO, role: cto, reason: approves every restore of the database}
-  - {name: On-call engineer, role: on-call-engineer, reason: is told of every P0}
-  - {name: Engineering, reason: everybody, email: engineering@derrimut.example}
+  - {name: Engineering Lead, role: engineering-lead, reason: approves P1 rollbacks}
+  - {name: CTO, role: cto, reason: approves all database restores}
+  - {name: On-call engineer, role: on-call-engineer, reason: notified of every P0}
+  - {name: Engineering, reason: team mailing list, email: engineering@derrimut.example}
 fits: {organisations: [derrimut]}
 
 recovery:
@@ -25,33 +25,33 @@ recovery:
   downtime_minutes: 1
   reach: application
   data_loss: never
-  impact: The application code goes back to the previous version.
-  best_for: Anything that came with the last release.
+  impact: Application code reverts to the previous version.
+  best_for: Any regression introduced by the last release.
 when_to_use:
-  - The site is down, nobody can sign in or no payment goes through.
-  - A critical security hole was found.
-  - A major feature is broken for more than half of the users.
+  - The site is down, or all sign-ins or payments are failing.
+  - A critical security vulnerability was found.
+  - A major feature is broken for more than 50% of users.
 when_not_to_use:
-  - The database is damaged. Restoring it needs the CTO.
-  - A small flaw with a quick hotfix.
+  - The database is corrupted. A restore requires CTO approval.
+  - The bug is minor and can be hotfixed quickly.
 
 triggers:
-  - {text: Requests fail, signal: error_rate_percent, above: 10, for_minutes: 15, use: errors.error_rate}
-  - {text: The site is slow, signal: p95_milliseconds, above_usual_percent: 100, for_minutes: 15, use: errors.latency_p95}
-  - {text: Payments fail, signal: payment_failure_percent, above: 50}
-  - Wrong data is shown to members.
-decisions:                                          # the team's matrix
+  - {text: High error rate, signal: error_rate_percent, above: 10, for_minutes: 15, use: errors.error_rate}
+  - {text: High latency, signal: p95_milliseconds, above_usual_percent: 100, for_minutes: 15, use: errors.latency_p95}
+  - {text: Payment failures, signal: payment_failure_percent, above: 50}
+  - Members see incorrect data.
+decisions:                                          # the team's decision matrix
   - {issue: Site completely down, wrong: [outage], severity: P0}
   - {issue: Security vulnerability, wrong: [security], severity: P0}
-  - {issue: Payments fail completely, wrong: [payments], severity: P0}
-  - {issue: Nobody can sign in, wrong: [sign-in], severity: P0}
-  - {issue: More than 10 % of requests fail, wrong: [errors], severity: P1}
+  - {issue: Complete payment failure, wrong: [payments], severity: P0}
+  - {issue: Sign-in outage, wrong: [sign-in], severity: P0}
+  - {issue: Error rate above 10%, wrong: [errors], severity: P1}
   - {issue: Major feature broken, wrong: [feature], above_percent: 10, severity: P1}
   - {issue: Performance degradation, wrong: [slow], severity: P1}
   - {issue: Minor feature broken, wrong: [feature], up_to_percent: 10, severity: P2, choose: hotfix}
-  - {issue: Appearance only, wrong: [appearance], severity: P2, choose: later}
+  - {issue: Cosmetic issue, wrong: [appearance], severity: P2, choose: later}
 safeguards:
-  - The target was successful, is older than the issue, has served production, and its preview was looked at.
+  - The target deployment succeeded, predates the issue, has served production traffic, and passed preview review.
 
 target_minutes: 15
 rto_minutes: 60
@@ -61,32 +61,32 @@ approvals:
   any_of: [engineering-lead, cto]
   due_minutes: 5
   by_severity:
-    P0: {all_of: [], told_after: [engineering-lead, cto, on-call-engineer]}  # at once, and tell afterwards
+    P0: {all_of: [], told_after: [engineering-lead, cto, on-call-engineer]}  # start immediately, notify afterwards
 
 inputs:
-  impact: {title: What members notice, default: some pages may not load for a minute}
+  impact: {title: Member impact, default: some pages may not load for a minute}
 
 steps:
-  - name: Tell the team that it begins
+  - name: Announce the rollback
     use: chat.post
     with:
       text: >-
-        We are rolling back to {target.reference} because of a {incident.severity} incident: {incident.title}. This takes
-        about 5 minutes. Effect on members: {inputs.impact}. We post an update every
+        Rolling back to {target.reference} due to a {incident.severity} incident: {incident.title}. Estimated duration:
+        5 minutes. Member impact: {inputs.impact}. Updates every
         {playbook.update_cadence_minutes} minutes. cc @cto @engineering-lead {incident.url}
     on_failure: continue
-  - name: Promote the last stable deployment
+  - name: Roll back to the last stable deployment
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Cut open pages off from the bad release    # with skew protection they would go on using its server
+  - name: Move active sessions off the bad release  # skew protection would keep them on it
     use: hosting.cut_off_pages
     with: {deployment: "{previous.reference}"}
     on_failure: continue
-  - name: The health address answers
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 60}
-  - name: Members can sign in
+  - name: Check the sign-in provider
     check: {use: identity.signing_keys, within_seconds: 30}
-  - name: Payments can be reached
+  - name: Check the payment provider
     check: {use: payments.balance, within_seconds: 30}
 
 if_it_fails: derrimut-convex-rollback
@@ -95,59 +95,59 @@ verification:
     from_minutes: 1
     until_minutes: 15
     checks:
-      - {name: Requests go on succeeding, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
+      - {name: Error rate stays below 1%, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
 
 messages:
   - name: Rollback in progress
     audience: internal
     channel: "#incidents"
     text: >-
-      We are rolling back to {target.reference} because of a {incident.severity} incident: {incident.title}. Effect on
-      members: {inputs.impact}. We post an update every {playbook.update_cadence_minutes} minutes. cc @cto @engineering-lead
+      Rolling back to {target.reference} due to a {incident.severity} incident: {incident.title}. Member impact:
+      {inputs.impact}. Updates every {playbook.update_cadence_minutes} minutes. cc @cto @engineering-lead
   - name: Rollback complete
     audience: internal
     channel: "#incidents"
     text: >-
-      As of {time.now} the site runs steadily on {target.reference}, with an error rate of {now.error_rate}. We now look
-      for the cause and prepare a patch. The post-mortem takes place within 24 hours.
+      As of {time.now}, the site is stable on {target.reference} with an error rate of {now.error_rate}. We are
+      investigating the root cause and preparing a fix. The post-mortem will be held within 24 hours.
 checklists:
   - title: First 15 minutes
     items:
-      - {text: The error rate in Sentry is below 1 %., due_minutes: 15}
+      - {text: The error rate in Sentry is below 1%., due_minutes: 15}
       - {text: Login works., due_minutes: 15}
       - {text: The membership page works., due_minutes: 15}
       - {text: Trainer booking works., due_minutes: 15}
       - {text: The marketplace works., due_minutes: 15}
       - {text: The AI plan generator works., due_minutes: 15}
-      - {text: The Engineering Lead and the CTO have been told., role: on-call-engineer, due_minutes: 15}
-      - {text: "Write down the timeline and what was done.", due_minutes: 15}
+      - {text: Notify the Engineering Lead and the CTO., role: on-call-engineer, due_minutes: 15}
+      - {text: "Document the timeline and actions taken.", due_minutes: 15}
   - title: Critical flows
     items:
-      - {text: "Sign-in: with email and password", due_minutes: 60}
-      - {text: "Sign-in: with Google", due_minutes: 60}
-      - {text: "Sign-in: the session survives a refresh", due_minutes: 60}
-      - {text: "Sign-in: signing out", due_minutes: 60}
+      - {text: "Sign-in: email and password login works", due_minutes: 60}
+      - {text: "Sign-in: Google login works", due_minutes: 60}
+      - {text: "Sign-in: the session persists after a refresh", due_minutes: 60}
+      - {text: "Sign-in: sign-out works", due_minutes: 60}
       - {text: "Membership: the page loads", due_minutes: 60}
-      - {text: "Membership: the tiers are right", due_minutes: 60}
+      - {text: "Membership: the tiers are correct", due_minutes: 60}
       - {text: "Membership: the Stripe checkout opens", due_minutes: 60}
-      - {text: "Membership: existing members have the right status", due_minutes: 60}
+      - {text: "Membership: existing members have the correct status", due_minutes: 60}
       - {text: "Trainer booking: the list loads", due_minutes: 60}
-      - {text: "Trainer booking: a trainer can be chosen", due_minutes: 60}
-      - {text: "Trainer booking: date and time can be chosen", due_minutes: 60}
+      - {text: "Trainer booking: a trainer can be selected", due_minutes: 60}
+      - {text: "Trainer booking: date and time can be selected", due_minutes: 60}
       - {text: "Trainer booking: the Stripe checkout opens", due_minutes: 60}
-      - {text: "Marketplace: products are shown", due_minutes: 60}
-      - {text: "Marketplace: a product goes into the cart", due_minutes: 60}
-      - {text: "Marketplace: the cart survives a refresh", due_minutes: 60}
+      - {text: "Marketplace: products are listed", due_minutes: 60}
+      - {text: "Marketplace: a product can be added to the cart", due_minutes: 60}
+      - {text: "Marketplace: the cart persists after a refresh", due_minutes: 60}
       - {text: "Marketplace: the checkout opens", due_minutes: 60}
-      - {text: "Admin dashboard: it loads", due_minutes: 60}
-      - {text: "Admin dashboard: the users load", due_minutes: 60}
-      - {text: "Admin dashboard: the organisations load", due_minutes: 60}
+      - {text: "Admin dashboard: the page loads", due_minutes: 60}
+      - {text: "Admin dashboard: the user list loads", due_minutes: 60}
+      - {text: "Admin dashboard: the organisation list loads", due_minutes: 60}
       - {text: "Admin dashboard: the reports open", due_minutes: 60}
   - title: First day
     items:
-      - {text: Notify engineering and product. Notify support where customers felt it., due_minutes: 60}
-      - {text: "Find the cause, say whether data was lost, and plan the hotfix.", due_minutes: 60}
-      - {text: "Hold the post-mortem with the engineers and the product lead: why it broke, and how to stop a repeat.", role: engineering-lead, due_minutes: 1440}
+      - {text: Notify engineering and product. Notify support if customers were affected., due_minutes: 60}
+      - {text: "Identify the cause, confirm whether data was lost, and plan the hotfix.", due_minutes: 60}
+      - {text: "Hold the post-mortem with engineering and the product lead, covering root cause and prevention.", role: engineering-lead, due_minutes: 1440}
       - {text: Update the documentation and the knowledge base., role: engineering-lead, due_business_days: 3}
-      - {text: "Fix it, test in staging, and deploy with monitoring.", role: engineering-lead, due_business_days: 5}
-records: [The incident ticket]
+      - {text: "Fix the issue, test in staging, and deploy with monitoring.", role: engineering-lead, due_business_days: 5}
+records: [Incident ticket]

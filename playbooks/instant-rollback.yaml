@@ -1,24 +1,24 @@
-# For any service with a hosting connection: the shortest way back that is still proven.
+# For any service with a hosting connection: the minimal rollback that includes verification.
 version: 1
 slug: instant-rollback
 name: Instant rollback
-summary: Puts a known-good deployment back and checks that the public address answers. Nothing else is touched.
+summary: Rolls back to a known-good deployment and checks the public URL. Nothing else is changed.
 owner: Reliability Partner
 
 when_to_use:
-  - The application is broken since its last release, and nothing but the application changed.
+  - The last release broke the application and changed only application code.
 when_not_to_use:
   - The release ran a destructive migration, or changed flags, caches or environment variables.
 
 approvals: {any_of: [incident-commander, technical-lead], due_minutes: 5}
 
 steps:
-  - name: Put the known-good deployment back
+  - name: Roll back to the known-good deployment
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Cut open pages off from the bad release    # with skew protection they would go on using its server
+  - name: Move active sessions off the bad release  # skew protection would keep them on it
     use: hosting.cut_off_pages
     with: {deployment: "{previous.reference}"}
     on_failure: continue
-  - name: The public address answers
+  - name: Check the public URL
     check: {path: /, status: 200, within_seconds: 180}

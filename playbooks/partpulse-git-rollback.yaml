@@ -1,10 +1,10 @@
-# PartPulse: the controlled way back through the repository. A revert is preferred; the forced reset destroys history.
+# PartPulse: a controlled rollback through git. Prefer a revert; a force reset rewrites history.
 version: 1
 slug: partpulse-git-rollback
 name: PartPulse git rollback
 summary: >-
-  Takes the release out of the code, by a revert that everybody can read, or by setting the branch back by force where
-  a revert is not possible, and waits until that is deployed.
+  Removes the release from the branch with a revert, or with a force reset if a revert is not possible, then waits for
+  the deployment.
 owner: Governance Liaison
 edition: 1.0.0
 review_every_days: 91
@@ -12,7 +12,7 @@ drill_every_days: 91
 language: en
 tags: [github, planned]
 links:
-  - {title: The faster way, playbook: partpulse-dashboard-rollback}
+  - {title: Faster dashboard rollback, playbook: partpulse-dashboard-rollback}
 fits: {organisations: [partpulse]}
 
 recovery:
@@ -20,58 +20,58 @@ recovery:
   downtime_minutes: 0
   reach: application
   data_loss: never
-  impact: The application is built again without the release.
-  best_for: Planned rollbacks, and settings that live in the code.
+  impact: The application is rebuilt without the release.
+  best_for: Planned rollbacks, and configuration stored in code.
 when_to_use:
-  - The rollback can wait for a build, and the code should say what production runs.
-  - A setting in the code, such as next.config.ts, caused the issue.
+  - The rollback can wait for a build, and the repository should match production.
+  - Configuration in code, such as next.config.ts, caused the issue.
 when_not_to_use:
-  - Every minute counts. Then put the last deployment back first.
+  - The incident is urgent. Roll back the deployment first.
 safeguards:
-  - The branch as it is now is kept before it is set back.
+  - The current branch is backed up before a reset.
 
 target_minutes: 30
 rto_minutes: 60
 approvals: {any_of: [human-owner, on-call-engineer, team-lead], due_minutes: 5}
 
 inputs:
-  method: {title: How, kind: choice, choices: [revert, reset], default: revert}
-  pull_request: {title: "Pull request to revert, by its number", kind: number}
+  method: {title: Method, kind: choice, choices: [revert, reset], default: revert}
+  pull_request: {title: "Number of the pull request to revert", kind: number}
 
 steps:
-  - name: Open the revert
+  - name: Open a revert pull request
     use: code.revert_pull_request
     with: {pull_request: "{inputs.pull_request}"}
     only_if: inputs.method is revert
-  - name: Merge it
+  - name: Merge the revert
     use: code.merge_pull_request
     with: {reverts: "{inputs.pull_request}"}
     gives_up_seconds: 120                           # no merge queue here
     only_if: inputs.method is revert
-  - name: Keep the branch as it is
+  - name: Back up the branch
     use: code.keep_branch
     only_if: inputs.method is reset
-  - name: Set the branch back by force              # only with the owner's own word
+  - name: Force-reset the branch                    # requires separate approval from the owner
     use: code.reset_branch
     with: {commit: "{target.commit}"}
     approvals: {all_of: [human-owner], due_minutes: 15}
     only_if: inputs.method is reset
-  - name: It was deployed
+  - name: Wait for the deploy workflow
     check: {use: code.workflow_run, with: {workflow: deploy.yml}, within_seconds: 600}
-  - name: Visitors get the new build                # a green workflow does not say so
+  - name: Check that the new build is live          # a passing workflow does not guarantee this
     check: {use: hosting.replaced, with: {deployment: "{previous.reference}"}, within_seconds: 180}
-  - name: The application loads
+  - name: Check that the application loads
     check: {path: /, status: 200, within_seconds: 180}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "{release.version} was taken out of the code of {service.name}: {incident.title}. {rollback.url}"}
+    with: {text: "{release.version} was removed from the {service.name} codebase: {incident.title}. {rollback.url}"}
     on_failure: continue
 
 if_it_fails: partpulse-dashboard-rollback
 checklists:
   - title: After the rollback
     items:
-      - {text: Read the log of the deployment., due_minutes: 15}
-      - {text: The critical paths work., due_minutes: 30}
-      - {text: "Write the incident report with trigger, timing and steps.", due_minutes: 60}
-      - {text: Get a fresh authorisation before the next try., role: human-owner}
+      - {text: Review the deployment log., due_minutes: 15}
+      - {text: Verify the critical paths., due_minutes: 30}
+      - {text: "Write the incident report covering the trigger, timeline and actions taken.", due_minutes: 60}
+      - {text: Obtain a new approval before redeploying., role: human-owner}

@@ -1,8 +1,8 @@
-# PartPulse: an environment variable was changed and broke something.
+# PartPulse: revert a breaking environment variable change.
 version: 1
 slug: partpulse-settings-rollback
 name: PartPulse settings rollback
-summary: Puts one environment variable back to the value from before it was changed, and builds the application again.
+summary: Restores the previous value of one environment variable and rebuilds the application.
 keeps_release: true
 owner: Governance Liaison
 edition: 1.0.0
@@ -10,7 +10,7 @@ review_every_days: 91
 language: en
 tags: [vercel, settings]
 links:
-  - {title: A setting that lives in the code, playbook: partpulse-git-rollback}
+  - {title: Configuration stored in code, playbook: partpulse-git-rollback}
 fits: {organisations: [partpulse]}
 
 recovery:
@@ -18,40 +18,40 @@ recovery:
   downtime_minutes: 0
   reach: settings
   data_loss: never
-  impact: One setting has its former value. The code stays as it is.
-  best_for: Something broke right after a setting was changed.
+  impact: One environment variable reverts to its previous value. Code is not changed.
+  best_for: Failures that start immediately after a configuration change.
 when_to_use:
-  - A changed environment variable caused the issue.
+  - An environment variable change caused the issue.
 decisions:
-  - {issue: A changed setting broke something, wrong: [settings], severity: P2}
+  - {issue: Breaking configuration change, wrong: [settings], severity: P2}
 
 target_minutes: 45
 rto_minutes: 60
 approvals: {any_of: [human-owner, on-call-engineer, team-lead], due_minutes: 10}
 inputs:
-  variable: {title: Variable that was changed, required: true}
-  build: {title: "Build that had the right value, by its id (leave empty: the newest with another value than now)"}
+  variable: {title: Environment variable name, required: true}
+  build: {title: "ID of the build with the correct value (default: the latest build with a different value)"}
 
 steps:
-  - name: Put the former value back                 # of the newest build from before the variable was changed
+  - name: Restore the previous value                # from the latest build before the change
     use: hosting.put_variable_back
     with: {variable: "{inputs.variable}", deployment: "{inputs.build}"}
-  - name: Build the application again
+  - name: Rebuild the application
     use: hosting.redeploy
     with: {deployment: "{previous.reference}", until: built}
     gives_up_seconds: 900
-  - name: Put the new build into production         # also where production was rolled back before
+  - name: Promote the new build                     # required if production was rolled back earlier
     use: hosting.promote_build
-  - name: The live build has the value
+  - name: Check that the live build uses the restored value
     check: {use: hosting.variables_unchanged, within_seconds: 60}
-  - name: The application works
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "{inputs.variable} of {service.name} has its former value again: {incident.title}. {rollback.url}"}
+    with: {text: "{inputs.variable} on {service.name} was restored to its previous value: {incident.title}. {rollback.url}"}
     on_failure: continue
 
 checklists:
   - title: After the change
     items:
-      - {text: Read the application's log and try what was broken., due_minutes: 30}
+      - {text: Review the application logs and retest the affected functionality., due_minutes: 30}

@@ -1,13 +1,13 @@
-# Motion Mavericks portal: bring a hotfix into production after a rollback, instead of the next usual release.
-# The seven steps of the team's hotfix workflow are the steps below and its checklists.
+# Motion Mavericks portal: ship a hotfix to production after a rollback, ahead of the next regular release.
+# The steps and checklists below cover the seven steps of the team's hotfix workflow.
 version: 1
 slug: portal-hotfix
 name: Portal hotfix
 kind: forward
-keeps_release: true                                 # the fix is built on the way, so there is nothing to choose before
+keeps_release: true                                 # the fix is built during the run, so there is no target to select
 summary: >-
-  A fix with tests of its own, branched from what production runs, agreed to by two, tried in staging, promoted, and
-  watched for an hour.
+  Branches from production, builds and tests the fix, requires two approvals, verifies it in staging, promotes it, and
+  monitors it for an hour.
 owner: Reliability Partner
 edition: 0.2.0
 reviewers: [technical-lead, security-specialist]
@@ -16,66 +16,66 @@ language: en-AU
 tags: [hotfix]
 links:
   - {title: Rollback, playbook: portal-rollback}
-  - How we ship (13-02)
+  - Release process (13-02)
 fits: {organisations: [motion-mavericks]}
 
 recovery:
   usual_minutes: 90
   reach: application
   data_loss: never
-  impact: The portal gets the fix and nothing else that waits for the next release.
-  best_for: Production was rolled back, or is broken in a small way, and the fix cannot wait.
+  impact: Only the fix is deployed. Other unreleased changes are not included.
+  best_for: Urgent fixes after a rollback, or for a minor production bug.
 when_to_use:
   - The root cause is known, the fix is built, and it cannot wait for the next release.
 when_not_to_use:
-  - The fix involves permissions or personal data, and the Security Specialist has not seen it.
+  - The fix involves permissions or personal data, and the Security Specialist has not reviewed it.
 safeguards:
-  - No new features are deployed while a hotfix is under way. The deploy gate holds them back until it has ended.
-  - Staging is free, or the agencies that use it know about the hotfix.
+  - No new features are deployed during a hotfix. The deploy gate blocks them until the run ends.
+  - Staging is available, or the agencies using it have been notified of the hotfix.
 
 approvals: {any_of: [incident-commander, technical-lead], due_minutes: 15}
 
 inputs:
-  issue: {title: "Issue, as Linear names it", required: true}
+  issue: {title: "Linear issue ID", required: true}
 
 steps:
-  - name: Branch from the production tag            # a branch that begins there already is left as it is
+  - name: Branch from the production tag            # an existing branch from that tag is reused
     use: code.create_branch
     with: {branch: "hotfix/{inputs.issue}", source: "{previous.version}"}
-  - name: The fix has tests of its own
+  - name: Commit the fix with tests
     human: >-
-      Put the fix on the branch hotfix/{inputs.issue}, with unit or integration tests that fail without it. Link the
+      Commit the fix to branch hotfix/{inputs.issue}, with unit or integration tests that fail without it. Link the
       pull request.
-    expect: The pull request shows the fix and its tests, and nothing else.
+    expect: The pull request contains only the fix and its tests.
     evidence: true
-  - name: Lint, tests and smoke tests pass
+  - name: Run lint, tests and smoke tests
     use: code.dispatch_workflow
     with: {workflow: hotfix.yml, ref: "hotfix/{inputs.issue}", inputs: {stage: checks}}
-  - name: Build the hotfix                          # nobody gets it yet; from here on it cannot change
+  - name: Build the hotfix                          # immutable build; receives no traffic yet
     use: hosting.build
     with: {branch: "hotfix/{inputs.issue}"}
     gives_up_seconds: 900
-  - name: The hotfix may go out                     # both, and it is this very build
+  - name: Approve the hotfix                        # both roles approve this exact build
     approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 15}
-  - name: Deploy to staging and test there
+  - name: Deploy to staging and test
     use: code.dispatch_workflow
     with: {workflow: hotfix.yml, ref: "hotfix/{inputs.issue}", inputs: {stage: staging}}
-  - name: Promote the hotfix                        # this also lets new releases go live again
+  - name: Promote the hotfix                        # this also turns auto-promotion back on
     use: hosting.promote_build
-  - name: Hold new releases back as before
+  - name: Turn auto-promotion off again
     use: hosting.hold_releases
     only_if: releases.by_hand
-  - name: Visitors get the hotfix
+  - name: Check that the hotfix is live
     check: {use: hosting.replaced, with: {deployment: "{previous.reference}"}, within_seconds: 180}
-  - name: The portal answers
+  - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
     with:
       channel: portal-release
-      text: "The hotfix of {inputs.issue} is live in {service.name} {environment.name}. {rollback.url}"
+      text: "The hotfix for {inputs.issue} is live in {service.name} {environment.name}. {rollback.url}"
     on_failure: continue
-  - name: Metrics stay normal for an hour           # ending it early needs a second person and a reason
+  - name: Monitor the error rate for one hour       # ending early requires a second approver and a reason
     check:
       use: metrics.error_rate
       with: {window_minutes: 5, below: 1}
@@ -86,5 +86,5 @@ steps:
 checklists:
   - title: After the hotfix
     items:
-      - {id: flags, text: Remove the flags that were turned off during the release., role: technical-lead, due_business_days: 5}
-records: [The change log]
+      - {id: flags, text: Remove the flags that were disabled during the release., role: technical-lead, due_business_days: 5}
+records: [Change log]

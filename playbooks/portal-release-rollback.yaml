@@ -1,11 +1,11 @@
-# Motion Mavericks portal: put a release back during or after its release window.
-# Every line names the demand it serves; S2 is the team's release rollback plan, S1 its rollback and hotfix procedure.
+# Motion Mavericks portal: roll back a release during or after its release window.
+# Based on the team's release rollback plan and its rollback and hotfix procedure.
 version: 1
 slug: portal-release-rollback
 name: Portal release rollback
 summary: >-
-  Takes a portal release out again without harming data: flags off, previous deployment back,
-  cached share links cleared, the five things agencies do every day tried, everybody told.
+  Rolls back a portal release without data loss: disables its feature flags, restores the previous deployment,
+  clears cached share links, smoke-tests five core agency workflows, and notifies the team.
 owner: Reliability Partner
 edition: 0.2.0
 reviewers: [technical-lead, security-specialist]
@@ -19,13 +19,13 @@ links:
   - {title: Disaster recovery (15-04), playbook: portal-disaster-recovery}
   - Release checklist (18-01)
   - Cutover plan (18-02)
-  - Postmortem template (20-01)
-  - {title: What Vercel's rollback does, url: "https://vercel.com/docs/instant-rollback"}
+  - Post-mortem template (20-01)
+  - {title: Vercel Instant Rollback, url: "https://vercel.com/docs/instant-rollback"}
 contacts:
-  - {name: Incident Commander, role: incident-commander, reason: leads and judges severity}
-  - {name: Technical Lead, role: technical-lead, reason: knows what the release changed}
-  - {name: Security Specialist, role: security-specialist, reason: privacy or access is touched}
-  - {name: Client Success Lead, role: client-success-lead, reason: speaks with agencies and clients}
+  - {name: Incident Commander, role: incident-commander, reason: leads the response and sets severity}
+  - {name: Technical Lead, role: technical-lead, reason: release contents}
+  - {name: Security Specialist, role: security-specialist, reason: privacy or access control issues}
+  - {name: Client Success Lead, role: client-success-lead, reason: agency and client communication}
 fits: {organisations: [motion-mavericks]}
 
 recovery:
@@ -33,31 +33,31 @@ recovery:
   downtime_minutes: 0
   reach: application
   data_loss: never
-  impact: The whole portal goes back one release, and the flags of the release are off.
-  best_for: A release that broke something within its window.
+  impact: The entire portal reverts by one release, and that release's feature flags are disabled.
+  best_for: Regressions found during the release window.
 when_to_use:
   - A P0 or P1 incident caused by the release, for example failing share links or asset uploads.
-  - A security or privacy regression found after the release. The Security Specialist takes part.
+  - A security or privacy regression found after the release. Involve the Security Specialist.
   - A performance or SLO breach that lasts longer than 10 minutes.
-  - A failed migration that harms the integrity of data.
+  - A failed migration that compromises data integrity.
 when_not_to_use:
-  - The infrastructure itself is gone. That is disaster recovery (15-04).
-  - The release ran a destructive migration. Go forward with a compensating migration instead.
+  - The infrastructure is lost. Use disaster recovery (15-04).
+  - The release ran a destructive migration. Roll forward with a compensating migration instead.
 
 triggers:
-  - {text: Requests fail, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
-  - {text: The portal is slow, signal: p95_milliseconds, above: 300, for_minutes: 10, use: metrics.latency_p95}
+  - {text: High error rate, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
+  - {text: High latency, signal: p95_milliseconds, above: 300, for_minutes: 10, use: metrics.latency_p95}
   - A P0 or P1 incident during or after the release.
-  - Share links, milestones, tasks, assets or notifications have clearly become worse.
-decisions:                                          # the commander judges with both leads
-  - {issue: The release stops agencies from working, wrong: [outage, sign-in, payments], severity: P0, respond_minutes: 5}
-  - {issue: The release broke a main function, wrong: [feature, errors, slow], above_percent: 10, severity: P1, respond_minutes: 5}
-  - {issue: Privacy or access has become worse, wrong: [security], severity: P1, respond_minutes: 5}
+  - Share links, milestones, tasks, assets or notifications are significantly degraded.
+decisions:                                          # the commander decides with both leads
+  - {issue: Release blocks agency work, wrong: [outage, sign-in, payments], severity: P0, respond_minutes: 5}
+  - {issue: Release broke a core feature, wrong: [feature, errors, slow], above_percent: 10, severity: P1, respond_minutes: 5}
+  - {issue: Privacy or access control regression, wrong: [security], severity: P1, respond_minutes: 5}
 safeguards:
-  - The previous deployment is known, still there, and passes its smoke checks.
-  - The flags of the release can be turned off at once, without another approval.
-  - Every migration of the release has a way back or a compensating script.
-  - The former key that signs share links is kept where the release brings a new one.
+  - The previous deployment is identified, still available, and passes its smoke checks.
+  - The release's feature flags can be disabled immediately without further approval.
+  - Every migration in the release is reversible or has a compensating script.
+  - If the release rotates the share link signing key, the previous key is retained.
 
 target_minutes: 30
 rto_minutes: 60
@@ -73,68 +73,68 @@ inputs:
     title: Expected impact
     default: share links and assets may not open for a few minutes
   pagerduty_incident:
-    title: PagerDuty incident to note it on, by id or number (leave empty where there is none)
+    title: PagerDuty incident ID or number (optional)
   migration:
-    title: Migration to take back as well, by its timestamp (leave empty to keep it)
+    title: Timestamp of the migration to revert (leave empty to keep it)
 
 steps:
-  - name: Turn off the flags of the release
+  - name: Disable the release's feature flags
     use: flags.flags_off
     with: {flags: "{release.flags}"}
-  - name: Put the previous version back
+  - name: Roll back to the previous version
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Cut open pages off from the bad release    # with skew protection they would go on using its server
+  - name: Move active sessions off the bad release  # skew protection would keep them on it
     use: hosting.cut_off_pages
     with: {deployment: "{previous.reference}"}
     on_failure: continue
-  - name: Take the migration back                   # the team's own script, run and followed at GitHub
+  - name: Revert the migration                      # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
     gives_up_seconds: 420
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
     if_it_fails: portal-disaster-recovery
-  - name: The database no longer holds the migration
+  - name: Check that the migration was reverted
     check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 60}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
-  - name: Track the compensating migration          # a destructive migration is never simply taken back
+  - name: Track the compensating migration          # destructive migrations are never reverted automatically
     use: tracker.create_issue
     with:
-      title: "Compensate the migration of {release.version}"
+      title: "Write a compensating migration for {release.version}"
       description: "{incident.title}. {incident.url}"
       priority: urgent
     only_if: release.destructive_migrations
     on_failure: continue
-  - name: Clear cached share links                  # by prefix, never everything
+  - name: Clear cached share links                  # by prefix; never flush the whole cache
     use: cache.delete_prefix
     with: {prefix: "share:"}
     losses:
       - name: cached-share-links
-        text: Cached share links are deleted. The next visitor of each link waits a moment longer.
-  - name: A project opens                           # five smoke checks
+        text: Cached share links are deleted. The first visit to each link will be slightly slower.
+  - name: Check that a project loads                           # five smoke checks
     check: {path: /projects/demo, status: 200, within_seconds: 120}
-  - name: The page of a milestone answers
+  - name: Check that a milestone loads
     check: {path: /milestones/demo, status: 200, within_seconds: 60}
-  - name: An asset plays
+  - name: Check asset playback
     check: {path: /assets/demo/playback, status: 200, within_seconds: 60}
-  - name: A share link opens
+  - name: Check that a share link opens
     check: {path: /share/demo, status: 200, within_seconds: 60}
-  - name: The page for test notifications answers
+  - name: Check the test notification endpoint
     check: {path: /notifications/test, status: 200, within_seconds: 60}
-  - name: No rows are missing                       # counted before the first step, and again here
+  - name: Compare row counts                        # with the counts from before the first step
     check:
       use: data.counts
       with: {tables: [projects, milestones, tasks, assets, share_links, audit_log]}
     only_if: connected.data
-    on_failure: continue                            # the application is back; people look for the rows
-  - name: Tell the team in Slack
+    on_failure: continue                            # the service is restored; investigate missing rows manually
+  - name: Notify the team in Slack
     use: chat.post
     with:
       text: >-
-        Release {release.version} is rolled back to {target.version} due to {incident.title}.
+        Release {release.version} was rolled back to {target.version} due to {incident.title}.
         Next update in {playbook.update_cadence_minutes} minutes. {incident.url}
     on_failure: continue
-  - name: Note it on the PagerDuty incident
+  - name: Add a note to the PagerDuty incident
     use: paging.note
     with:
       incident: "{inputs.pagerduty_incident}"
@@ -144,95 +144,95 @@ steps:
 
 if_it_fails: portal-disaster-recovery
 verification:
-  - title: Metrics are normal again
+  - title: Metric recovery
     from_minutes: 5
     until_minutes: 30
     checks:
-      - {name: Fewer than 1 % of requests fail, check: {use: metrics.error_rate, with: {window_minutes: 5, below: 1}}}
-      - {name: The portal is quick again, check: {use: metrics.latency_p95, with: {window_minutes: 5, below: 300}}}
+      - {name: Error rate is below 1%, check: {use: metrics.error_rate, with: {window_minutes: 5, below: 1}}}
+      - {name: p95 latency is below 300ms, check: {use: metrics.latency_p95, with: {window_minutes: 5, below: 300}}}
     items:
-      - {id: alerts, text: Every alert of the release has cleared., role: technical-lead, due_minutes: 30}
+      - {id: alerts, text: All alerts related to the release have cleared., role: technical-lead, due_minutes: 30}
 
 messages:
   - name: Rollback started
     audience: internal
     channel: "#incidents"
     text: >-
-      We are backing out {release.version}: {incident.title}. What users may notice: {inputs.impact}.
-      Another update follows in {playbook.update_cadence_minutes} minutes.
+      Rolling back {release.version}: {incident.title}. Expected impact: {inputs.impact}.
+      Next update in {playbook.update_cadence_minutes} minutes.
   - name: Rolled back
     audience: public
     text: >-
-      The portal is on its earlier version again, because the new one was not dependable. You can keep working as usual.
-      We will let you know once the release has a new date.
+      We have rolled the portal back to its previous version due to stability issues. You can continue working as usual.
+      We will let you know once the release is rescheduled.
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
+      We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
   - name: Post-incident summary
     audience: stakeholder
-    subject: "What happened: {incident.title}"
+    subject: "Incident summary: {incident.title}"
     text: |-
       Root cause:
 
       Resolution: release {release.version} was rolled back to {target.version}.
 
-      Follow-up and by when:
+      Action items and due dates:
 
 checklists:
-  - title: What only people can try
+  - title: Manual verification
     when: after
     items:
       - id: milestone-update
-        text: Update a milestone, and see that the change stays.
+        text: Update a milestone and verify that the change persists.
         role: technical-lead
         due_minutes: 30
       - id: notification
-        text: Send a notification, and see it arrive.
+        text: Send a notification and verify delivery.
         role: technical-lead
         due_minutes: 30
   - title: Data integrity after the rollback
     when: after
     items:
       - id: row-counts
-        text: Check that each table has about as many rows as the snapshot from before the release.
-        proven_by: No rows are missing
+        text: Check that each table's row count is close to the pre-release snapshot.
+        proven_by: Compare row counts
         role: technical-lead
         due_minutes: 60
       - id: share-tokens
-        text: Check that share links are still accepted and expire when they should.
+        text: Check that share links are still valid and expire correctly.
         role: technical-lead
         due_minutes: 60
       - id: notification-queue
-        text: Check that no notification is queued twice.
+        text: Check the notification queue for duplicates.
         role: technical-lead
         due_minutes: 60
       - id: audit-log
-        text: Check that nothing in the audit log looks out of place, and sign it off.
+        text: Review the audit log for anomalies and sign off.
         role: security-specialist
         due_minutes: 120
   - title: Follow-up
     when: after
     items:
       - id: freeze-releases
-        text: Freeze releases. Nothing ships before the cause is known and a fix has passed its tests.
+        text: Freeze releases until the cause is known and a fix has passed testing.
         role: incident-commander
         due_minutes: 15
       - id: incident-review
-        text: Hold the incident review, using template 20-01.
+        text: Hold the incident review using template 20-01.
         role: incident-commander
         due_business_days: 3
       - id: release-plan
-        text: Give the release a new date, and add the corrections to its plan.
+        text: Reschedule the release and add corrective actions to its plan.
         role: reliability-partner
       - id: tell-agencies
-        text: Tell the agencies the new release date and what will be different.
+        text: Notify agencies of the new release date and what will change.
         role: client-success-lead
         due_business_days: 5
       - id: evidence
-        text: Add test output, logs and screenshots of the graphs to the incident.
+        text: Attach test output, logs and dashboard screenshots to the incident.
         role: technical-lead
       - id: runbooks
-        text: Write any runbook or test that turned out to be missing.
+        text: Add any missing runbooks or tests.
         role: reliability-partner
-records: [The change log (20-03)]
+records: [Change log (20-03)]

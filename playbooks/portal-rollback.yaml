@@ -1,10 +1,10 @@
-# Motion Mavericks portal: put the application back outside a release window. S1 is the team's procedure 13-05.
+# Motion Mavericks portal: roll back the application outside a release window (the team's procedure 13-05).
 version: 1
 slug: portal-rollback
 name: Portal rollback
 summary: >-
-  Returns the portal to its previous stable deployment, keeps notifications quiet meanwhile, and proves that projects
-  load, assets play and notifications go out.
+  Rolls the portal back to its previous stable deployment with notifications paused, then verifies projects, asset
+  playback and notifications.
 owner: Reliability Partner
 edition: 0.2.0
 reviewers: [technical-lead, security-specialist]
@@ -13,17 +13,17 @@ drill_every_days: 90
 language: en-AU
 tags: [rollback]
 links:
-  - {title: Rollback of a release in its window (18-04), playbook: portal-release-rollback}
+  - {title: Rollback during a release window (18-04), playbook: portal-release-rollback}
   - {title: Hotfix, playbook: portal-hotfix}
   - {title: Disaster recovery (15-04), playbook: portal-disaster-recovery}
   - Severity definitions (11-05)
-  - Postmortem template (20-01)
-  - {title: What Vercel's rollback does, url: "https://vercel.com/docs/instant-rollback"}
+  - Post-mortem template (20-01)
+  - {title: Vercel Instant Rollback, url: "https://vercel.com/docs/instant-rollback"}
   - {title: Drizzle migrations, url: "https://orm.drizzle.team/docs/migrations"}
 contacts:
   - {name: Incident Commander, role: incident-commander, reason: authorises every rollback}
-  - {name: Technical Lead, role: technical-lead, reason: knows the release and its migrations}
-  - {name: Security Specialist, role: security-specialist, reason: privacy or access control is touched}
+  - {name: Technical Lead, role: technical-lead, reason: release contents and migrations}
+  - {name: Security Specialist, role: security-specialist, reason: privacy or access control issues}
 fits: {organisations: [motion-mavericks]}
 
 recovery:
@@ -31,80 +31,80 @@ recovery:
   downtime_minutes: 0
   reach: application
   data_loss: never
-  impact: The whole portal goes back one release. Data stays as it is.
-  best_for: Anything that came with the last release, found at any time.
+  impact: The entire portal reverts by one release. Data is not changed.
+  best_for: Any regression from the last release, whenever it is found.
 when_to_use:
   - A P0 or P1 incident during or after a release.
-  - Milestones, tasks, share links or notifications have clearly become worse.
-  - A privacy bug, or data in the wrong region. The Security Specialist takes part.
+  - Milestones, tasks, share links or notifications are significantly degraded.
+  - A privacy bug, or data in the wrong region. Involve the Security Specialist.
 when_not_to_use:
-  - The infrastructure itself is gone. That is disaster recovery (15-04).
+  - The infrastructure is lost. Use disaster recovery (15-04).
 
 triggers:
-  - {text: Requests fail, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
-  - {text: The portal is slow, signal: p95_milliseconds, above: 300, for_minutes: 10, use: metrics.latency_p95}
+  - {text: High error rate, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
+  - {text: High latency, signal: p95_milliseconds, above: 300, for_minutes: 10, use: metrics.latency_p95}
 safeguards:
-  - The previous deployment is still there and passes its smoke checks when it serves again.
-  - Migrations can be taken back, or compensating scripts are ready.
+  - The previous deployment is still available and passes its smoke checks once restored.
+  - Migrations are reversible, or compensating scripts are ready.
 
 target_minutes: 30
 rto_minutes: 60
 update_cadence_minutes: 15
-approvals:                                          # the team's rule narrows this to the commander, or their substitute
+approvals:                                          # the team's rule narrows this to the commander or their backup approver
   any_of: [incident-commander, technical-lead]
   due_minutes: 5
   ladder: [{minutes: 5, roles: [technical-lead]}, {minutes: 10, roles: [founder]}]
 
 inputs:
-  impact: {title: Expected impact, default: the portal may answer slowly for a minute}
-  setting: {title: "Setting that the release changed, by its name (leave empty where none has to go back)"}
-  migration: {title: "Migration to take back as well, by its timestamp (leave empty to keep it)"}
-  revoke_share_tokens: {title: Revoke the share links that the release has signed, kind: yes_no, default: "yes"}
+  impact: {title: Expected impact, default: the portal may be slow for a minute}
+  setting: {title: "Environment variable to restore (optional)"}
+  migration: {title: "Timestamp of the migration to revert (leave empty to keep it)"}
+  revoke_share_tokens: {title: Revoke share links signed by the release, kind: yes_no, default: "yes"}
   agencies:
-    title: Agencies to write to where customers see it
+    title: Agencies to email if the incident is customer-facing
     kind: list
     default: [agencies@motion-mavericks.example]
 
 steps:
-  - name: Keep notifications quiet                  # lifted below, and whatever becomes of the run
+  - name: Pause notifications                       # resumed below, however the run ends
     use: flags.flags_off
     with: {flags: [notification-digests]}
     turns_on: quiet-notifications
-  - name: Put the previous stable deployment back
+  - name: Roll back to the previous stable deployment
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Cut open pages off from the bad release    # with skew protection they would go on using its server
+  - name: Move active sessions off the bad release  # skew protection would keep them on it
     use: hosting.cut_off_pages
     with: {deployment: "{previous.reference}"}
     on_failure: continue
-  - name: Put the changed setting back
+  - name: Restore the environment variable
     use: hosting.put_variable_back
     with: {variable: "{inputs.setting}"}
     only_if: [release.env_changes, inputs.setting]
-  - name: Take the migration back                   # the team's own script, run and followed at GitHub
+  - name: Revert the migration                      # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
     gives_up_seconds: 360
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
     if_it_fails: portal-disaster-recovery
-  - name: The database no longer holds the migration
+  - name: Check that the migration was reverted
     check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 30}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
   - name: Track the compensating migration
     use: tracker.create_issue
     with:
-      title: "Compensate the migration of {release.version}"
+      title: "Write a compensating migration for {release.version}"
       description: "{incident.title}. {incident.url}"
       priority: urgent
     only_if: release.destructive_migrations
     on_failure: continue
-  - name: Forget cached share links
+  - name: Clear cached share links
     use: cache.delete_prefix
     with: {prefix: "share:"}
     losses:
       - name: cached-share-links
-        text: Cached share links are deleted. The next visitor of each link waits a moment longer.
-  - name: Revoke share tokens of the bad release    # the team's own script, run and followed at GitHub
+        text: Cached share links are deleted. The first visit to each link will be slightly slower.
+  - name: Revoke the bad release's share tokens     # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: share-links.yml, inputs: {signed_by: "{release.version}"}}
     gives_up_seconds: 120
@@ -112,74 +112,74 @@ steps:
     on_failure: continue
     losses:
       - name: share-tokens
-        text: Share links that were made since the release stop opening. Agencies can send them again.
-  - name: Revoke share tokens by hand
-    human: "In the portal's repository run: gh workflow run share-links.yml -f signed_by={release.version}"
+        text: Share links created since the release will stop working. Agencies can resend them.
+  - name: Revoke share tokens manually
+    human: "In the portal repository, run: gh workflow run share-links.yml -f signed_by={release.version}"
     evidence: true
     only_if: [inputs.revoke_share_tokens, not connected.code]
-  - name: The project dashboard loads               # three smoke tests
+  - name: Check the project dashboard               # three smoke tests
     check: {path: /projects/demo, status: 200, within_seconds: 120}
-  - name: An asset plays                            # the film that the team keeps at Mux for this
+  - name: Check asset playback                      # the team's test video on Mux
     check: {use: media.playback, with: {playback_id: MOTIONMAReadyPlay}, within_seconds: 60}
-  - name: Let notifications out again
+  - name: Resume notifications
     use: flags.flags_on
     with: {flags: [notification-digests]}
     turns_off: quiet-notifications
-  - name: A notification goes out
+  - name: Check notification delivery
     check: {path: /notifications/test, status: 200, within_seconds: 60}
-  - name: No rows are missing                       # counted before the first step, and again here
+  - name: Compare row counts                        # with the counts from before the first step
     check:
       use: data.counts
       with: {tables: [projects, milestones, tasks, assets, share_links, audit_log]}
     only_if: connected.data
-    on_failure: continue                            # the application is back; people look for the rows
-  - name: Tell the team in Slack
+    on_failure: continue                            # the service is restored; investigate missing rows manually
+  - name: Notify the team in Slack
     use: chat.post
     with:
       channel: portal-release
       text: "Rolled back to {target.version} due to {incident.title}. {rollback.url}"
     on_failure: continue
-  - name: Write to the agencies
+  - name: Email the agencies
     use: mail.send
     with:
       to: "{inputs.agencies}"
-      subject: A short notice about the portal
+      subject: Portal service update
       text: >-
-        To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
+        We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
     only_if: [incident.externally_visible, inputs.agencies]
     on_failure: continue
 
 if_it_fails: portal-disaster-recovery
 verification:
-  - title: The first half hour
+  - title: First 30 minutes
     from_minutes: 5
     until_minutes: 30
     checks:
-      - {name: Fewer than 1 % of requests fail, check: {use: metrics.error_rate, with: {window_minutes: 5, below: 1}}}
+      - {name: Error rate is below 1%, check: {use: metrics.error_rate, with: {window_minutes: 5, below: 1}}}
 messages:
   - name: Rollback started
     audience: internal
     channel: "#portal-release"
-    text: "We began a rollback at {time.now}: {incident.title}. Likely effect: {inputs.impact}."
+    text: "Rollback started at {time.now}: {incident.title}. Expected impact: {inputs.impact}."
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
+      We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
 checklists:
   - title: After the rollback
     items:
       - id: integrity
-        text: Compare row counts and the audit log with those from before the release.
+        text: Compare row counts and the audit log with the pre-release baseline.
         role: technical-lead
         due_minutes: 60
-        proven_by: No rows are missing
+        proven_by: Compare row counts
       - id: tokens
-        text: Revoke share tokens that the bad release has signed.
+        text: Revoke share tokens signed by the bad release.
         role: security-specialist
         due_minutes: 60
-        proven_by: Revoke share tokens of the bad release
+        proven_by: Revoke the bad release's share tokens
       - {id: flags, text: Remove the flags that were toggled during the release., role: technical-lead, due_business_days: 5}
-      - {id: summary, text: Send the post-incident summary to everybody concerned., role: incident-commander, due_minutes: 1440}
+      - {id: summary, text: Send the post-incident summary to all stakeholders., role: incident-commander, due_minutes: 1440}
       - {id: causes, text: "Update the root cause analysis, the backlog and the process.", role: reliability-partner, due_business_days: 5}
-      - {id: release-plan, text: Review the release plan so that it does not happen again., role: reliability-partner, due_business_days: 5}
-records: [The incident report, The change log, The postmortem (20-01)]
+      - {id: release-plan, text: Review the release plan to prevent a recurrence., role: reliability-partner, due_business_days: 5}
+records: [Incident report, Change log, Post-mortem (20-01)]

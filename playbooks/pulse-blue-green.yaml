@@ -1,8 +1,8 @@
-# Pulse Messages: traffic back to the other colour, without a second of downtime.
+# Pulse Messages: switch traffic to the other colour with zero downtime.
 version: 1
 slug: pulse-blue-green
 name: Pulse blue-green switch
-summary: Points the public address at the deployment that served before. The newer one stays online for inspection.
+summary: Points the public URL at the previous deployment. The newer deployment stays online for inspection.
 owner: DevOps Team
 edition: "2025-01"
 review_every_days: 31
@@ -10,7 +10,7 @@ drill_every_days: 31
 language: en
 tags: [vercel, blue-green]
 links:
-  - {title: The whole application back, playbook: pulse-instant-rollback}
+  - {title: Full application rollback, playbook: pulse-instant-rollback}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -18,14 +18,14 @@ recovery:
   downtime_minutes: 0
   reach: application
   data_loss: never
-  impact: All traffic is switched at once.
-  best_for: Going back without any downtime.
+  impact: All traffic switches immediately.
+  best_for: Zero-downtime rollbacks.
 when_to_use:
-  - More than half of the users are affected, and the previous version still runs.
+  - More than 50% of users are affected, and the previous version is still running.
 when_not_to_use:
-  - The database has changed so that the previous version cannot work.
+  - A database change is incompatible with the previous version.
 decisions:
-  - {issue: More than half of the users are affected, above_percent: 50, severity: P0, respond_minutes: 1}
+  - {issue: More than 50% of users affected, above_percent: 50, severity: P0, respond_minutes: 1}
 
 targets: {notice_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15
@@ -36,22 +36,22 @@ approvals:
   due_minutes: 2
 
 steps:
-  - name: Switch the API back                       # first, for it tells which version answers
+  - name: Switch API traffic                        # first, because the API reports the serving version
     use: hosting.switch_alias
     with: {alias: api.pulse.example, deployment: "{target.reference}"}
-  - name: Switch the traffic back
+  - name: Switch application traffic
     use: hosting.switch_alias
     with: {alias: app.pulse.example, deployment: "{target.reference}"}
-  - name: The application is healthy
+  - name: Check application health
     check: {path: /health, status: 200, within_seconds: 60}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
     with:
       text: >-
-        All traffic is on {target.version} again: {incident.title}. {previous.version} stays online for inspection;
+        All traffic was switched to {target.version}: {incident.title}. {previous.version} stays online for inspection;
         please do not delete {previous.reference}. {rollback.url}
     on_failure: continue
-  - name: Login, sending, reading, threads and search work  # npm run test:smoke
+  - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
     gives_up_seconds: 300
@@ -63,11 +63,11 @@ verification:
     from_minutes: 1
     until_minutes: 15
     checks:
-      - {name: Errors are back to normal, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
+      - {name: Error rate is below 1%, check: {use: errors.error_rate, with: {window_minutes: 5, below: 1}}}
 checklists:
   - title: First 15 minutes
     items:
-      - text: Try login, sending, reading, threads and search.
+      - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Login, sending, reading, threads and search work
-      - {text: Send test traffic to the newer version and find out what is wrong with it., due_minutes: 60}
+        proven_by: Run smoke tests
+      - {text: Send test traffic to the newer version and diagnose the issue., due_minutes: 60}

@@ -1,8 +1,8 @@
-# Pulse Messages: once a quarter something is broken on purpose, outside production, to see who notices and what holds.
+# Pulse Messages: quarterly fault injection outside production, to test detection and recovery.
 version: 1
 slug: pulse-chaos-drill
 name: Pulse chaos drill
-summary: Breaks one thing on purpose, waits until somebody notices, goes back, and puts everything right again.
+summary: Injects one fault, waits for detection, rolls back, and removes the fault.
 owner: DevOps Team
 edition: "2025-01"
 review_every_days: 92
@@ -11,7 +11,7 @@ only_practice: true
 language: en
 tags: [chaos, practice]
 links:
-  - {title: The way back that is practised, playbook: pulse-instant-rollback}
+  - {title: Rollback under test, playbook: pulse-instant-rollback}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -19,28 +19,28 @@ recovery:
   downtime_minutes: 20
   reach: application
   data_loss: never
-  impact: The practice environment does not work for half an hour.
-  best_for: Finding out what nobody has thought of.
+  impact: The drill environment is unavailable for 30 minutes.
+  best_for: Discovering unexpected failure modes.
 when_to_use:
-  - It is planned, and those on call know the day but not the hour.
+  - The drill is scheduled, and on-call engineers know the date but not the time.
 when_not_to_use:
-  - An incident is open anywhere.
+  - Any incident is open.
 
 approvals: {any_of: [on-call-engineer, engineering-manager], due_minutes: 15}
 
 inputs:
   scenario:
-    title: What is broken on purpose
+    title: Fault to inject
     kind: choice
     choices: [flags, database, latency, load]
     default: flags
 
 steps:
-  - name: Tell the team that it is practice
+  - name: Announce the drill
     use: chat.post
-    with: {text: "A chaos drill begins in {environment.name}. Nobody outside is affected. {rollback.url}"}
+    with: {text: "Chaos drill starting in {environment.name}. No customers are affected. {rollback.url}"}
     on_failure: continue
-  - name: Turn the newest flags off                  # what people see changes without a release
+  - name: Disable the latest feature flags          # changes behaviour without a release
     use: flags.set
     with:
       method: PATCH
@@ -52,32 +52,32 @@ steps:
         json: {splitViewLayout: {enabled: false}, aiSummarization: {enabled: false}}
     only_if: inputs.scenario is flags
     turns_on: toggled-flags
-  - name: Take the database away
-    human: Block the application's access to the practice database. Delete nothing.
+  - name: Block database access
+    human: Block the application's access to the drill database. Do not delete anything.
     only_if: inputs.scenario is database
     risk: disruptive
     turns_on: blocked-database
     usual_seconds: 120
-  - name: Make every answer slow
-    human: Let the proxy of the practice environment hold every answer back by two seconds.
+  - name: Inject latency
+    human: Configure the drill environment's proxy to delay every response by 2 seconds.
     only_if: inputs.scenario is latency
     risk: disruptive
     turns_on: added-latency
     usual_seconds: 120
-  - name: Send ten times the usual load
-    human: Start the load test against the practice environment with ten times the requests of a usual hour.
+  - name: Generate 10x load
+    human: Start a load test against the drill environment at 10x the normal hourly request volume.
     only_if: inputs.scenario is load
     risk: disruptive
     turns_on: load-test
     usual_seconds: 120
-  - name: Somebody notices by themselves
-    human: Say nothing. Write down who noticed, by what, and after how many minutes; after ten minutes write that nobody did.
+  - name: Wait for detection
+    human: Do not alert anyone. Record who detected the fault, how, and how long it took. After 10 minutes, record it as undetected.
     evidence: true
     usual_seconds: 300
-  - name: Go back while it is broken                # the same way as in earnest, every step timed
+  - name: Roll back with the fault active           # as in a real incident, with each step timed
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Turn the flags on again
+  - name: Re-enable the feature flags
     use: flags.set
     with:
       method: PATCH
@@ -89,26 +89,26 @@ steps:
         json: {splitViewLayout: {enabled: true}, aiSummarization: {enabled: true}}
     only_if: inputs.scenario is flags
     turns_off: toggled-flags
-  - name: Give the database back
-    human: Let the application reach its database again.
+  - name: Restore database access
+    human: Unblock the application's access to the database.
     only_if: inputs.scenario is database
     turns_off: blocked-database
     usual_seconds: 60
-  - name: Take the delay out
-    human: Take the delay out of the proxy.
+  - name: Remove the injected latency
+    human: Remove the delay from the proxy configuration.
     only_if: inputs.scenario is latency
     turns_off: added-latency
     usual_seconds: 60
-  - name: Stop the load
+  - name: Stop the load test
     human: Stop the load test.
     only_if: inputs.scenario is load
     turns_off: load-test
     usual_seconds: 60
-  - name: The application is healthy again
+  - name: Check application health
     check: {path: /health, status: 200, within_seconds: 120}
 
 checklists:
   - title: After the drill
     items:
-      - {text: "Write down what nobody had expected, and make a task of each.", due_business_days: 2}
-      - {text: Change the playbooks that were wrong., due_business_days: 5}
+      - {text: "Document each unexpected finding and create a task for it.", due_business_days: 2}
+      - {text: Update any playbooks that proved inaccurate., due_business_days: 5}

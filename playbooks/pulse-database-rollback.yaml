@@ -1,9 +1,9 @@
-# Pulse Messages: option 4 of the team's procedures, a migration taken back.
+# Pulse Messages: option 4 of the team's procedures, revert a migration.
 version: 1
 slug: pulse-database-rollback
 name: Pulse database rollback
 summary: >-
-  Keeps a restore point, puts the application back that fits the older schema, takes the migration back, verifies the
+  Creates a restore point, rolls the application back to a compatible version, reverts the migration, verifies the
   data and clears the cache.
 owner: DevOps Team
 edition: "2025-01"
@@ -14,7 +14,7 @@ tags: [database, supabase, critical]
 links:
   - Database backup strategy
 contacts:
-  - {name: Supabase, reason: the database cannot be reached, email: help@supabase.example}
+  - {name: Supabase, reason: database outages, email: help@supabase.example}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -22,73 +22,73 @@ recovery:
   downtime_minutes: 5
   reach: data
   data_loss: possible
-  impact: The database schema is that of before the migration. What was written into new columns is gone.
-  best_for: Issues of a database migration.
+  impact: The schema reverts to its pre-migration state. Data written to new columns is lost.
+  best_for: Database migration issues.
 when_to_use:
-  - A migration has changed the schema, and the application cannot work with it.
+  - A schema migration is incompatible with the application.
 when_not_to_use:
-  - The migration only added something. Then the application can go back alone.
+  - The migration is additive. Roll back only the application.
 decisions:
-  - {issue: A migration damaged data, wrong: [data], severity: P0, respond_minutes: 5}
+  - {issue: Migration corrupted data, wrong: [data], severity: P0, respond_minutes: 5}
 
 target_minutes: 90
 rto_minutes: 120
 update_cadence_minutes: 5
 approvals: {all_of: [cto], due_minutes: 10}
 inputs:
-  migration: {title: "Newest migration, as schema_migrations names it", required: true}
+  migration: {title: "Latest migration (as listed in schema_migrations)", required: true}
 
 steps:
-  - name: The migration is in the database          # a name that nobody ran would seem taken back afterwards
+  - name: Check that the migration is applied       # otherwise a mistyped name would appear reverted
     check: {use: database.migration_applied, with: {migration: "{inputs.migration}"}, within_seconds: 60}
-  - name: Keep a restore point
+  - name: Create a restore point
     use: database.create_restore_point
     with: {name: "before-{incident.number}"}
-  - name: Put the application back that fits        # code that needs the new schema must not meet the old one
+  - name: Roll back to the compatible application version  # new code must not run against the old schema
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Take the migration back                   # npm run migrate:rollback
+  - name: Revert the migration                      # npm run migrate:rollback
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
     gives_up_seconds: 600
     losses:
       - name: new-columns
-        text: What people wrote into columns of the migration is gone from the database. A restore point is kept.
-  - name: The database no longer holds the migration  # schema_migrations, whatever the script said
+        text: Data written to the migration's new columns is deleted from the database. A restore point is kept.
+  - name: Check that the migration was reverted     # reads schema_migrations, regardless of the script's result
     check: {use: database.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 60}
   - name: Verify the data                           # npm run db:verify
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: verify}}
     gives_up_seconds: 600
-  - name: Clear the application's cache             # npm run cache:clear
+  - name: Clear the application cache               # npm run cache:clear
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: clear-cache}}
     gives_up_seconds: 600
-  - name: The database is healthy
+  - name: Check database health
     check: {use: database.health, with: {services: [db, rest]}, within_seconds: 120}
-  - name: The application is healthy
+  - name: Check application health
     check: {path: /health, status: 200, within_seconds: 120}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "The migration {inputs.migration} of {service.name} was taken back: {incident.title}. {rollback.url}"}
+    with: {text: "Migration {inputs.migration} was reverted on {service.name}: {incident.title}. {rollback.url}"}
     on_failure: continue
-  - name: Login, sending, reading, threads and search work  # npm run test:smoke
+  - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
     gives_up_seconds: 300
     only_if: connected.code
 
 messages:
-  - name: Interruption because of our database
+  - name: Database-related disruption
     audience: public
-    subject: Pulse was unavailable for a short while
+    subject: Pulse was briefly unavailable
     text: >-
-      We had to take a change of our database back. Messages are sent and received again. We are checking whether
-      anything written during the interruption is missing, and will tell those concerned.
+      We rolled back a database change, and messaging is working again. We are checking whether any data written during
+      the disruption is missing and will contact affected users.
 checklists:
   - title: After the rollback
     items:
-      - {text: Compare the newest messages with the restore point., role: technical-lead, due_minutes: 60}
-      - text: Try login, sending, reading, threads and search.
+      - {text: Compare the latest messages with the restore point., role: technical-lead, due_minutes: 60}
+      - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Login, sending, reading, threads and search work
+        proven_by: Run smoke tests

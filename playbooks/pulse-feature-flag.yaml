@@ -1,8 +1,8 @@
-# Pulse Messages: option 1 of the team's procedures, one feature off within half a minute.
+# Pulse Messages: option 1 of the team's procedures, disable a feature within 30 seconds.
 version: 1
 slug: pulse-feature-flag
 name: Pulse feature flag off
-summary: Turns the features off that came with the release. Everything else stays as it is.
+summary: Disables the features introduced by the release. Nothing else is changed.
 owner: DevOps Team
 edition: "2025-01"
 review_every_days: 31
@@ -10,8 +10,8 @@ drill_every_days: 31                                # monthly, on the first Frid
 language: en
 tags: [flags, fastest]
 links:
-  - {title: The flags as people see them, url: "https://app.pulse.example/admin/feature-flags"}
-  - {title: The whole application back, playbook: pulse-instant-rollback}
+  - {title: Feature flag dashboard, url: "https://app.pulse.example/admin/feature-flags"}
+  - {title: Full application rollback, playbook: pulse-instant-rollback}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -19,16 +19,16 @@ recovery:
   downtime_minutes: 0
   reach: feature
   data_loss: never
-  impact: Only the specific features are gone.
-  best_for: A bug inside a single feature.
+  impact: Only the flagged features are disabled.
+  best_for: A bug in a single feature.
 when_to_use:
-  - One feature misbehaves, and it has a flag.
+  - A single feature is failing and has a feature flag.
 when_not_to_use:
   - The issue is widespread.
 decisions:
-  - {issue: Many people are affected by one feature, wrong: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P1, respond_minutes: 5}
-  - {issue: Some people are affected by one feature, wrong: [feature, errors, slow], above_percent: 1, up_to_percent: 10, severity: P2, respond_minutes: 15}
-  - {issue: Hardly anybody is affected, wrong: [feature, errors, slow, appearance], up_to_percent: 1, severity: P3, respond_minutes: 60, choose: later}
+  - {issue: One feature affects many users, wrong: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P1, respond_minutes: 5}
+  - {issue: One feature affects some users, wrong: [feature, errors, slow], above_percent: 1, up_to_percent: 10, severity: P2, respond_minutes: 15}
+  - {issue: Very few users affected, wrong: [feature, errors, slow, appearance], up_to_percent: 1, severity: P3, respond_minutes: 60, choose: later}
 
 targets: {notice_minutes: 5, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15
@@ -38,7 +38,7 @@ update_cadence_minutes: 5
 approvals: {any_of: [on-call-engineer, engineering-manager, engineering-lead], due_minutes: 2}
 
 steps:
-  - name: Turn off what was released                # the token stays with the connection
+  - name: Disable the released features             # the token is stored in the connection
     use: flags.set
     with:
       method: PATCH
@@ -48,16 +48,16 @@ steps:
       observed:
         path: /admin/feature-flags
         json: {splitViewLayout: {enabled: false}, aiSummarization: {enabled: false}}
-  - name: The application is healthy
+  - name: Check application health
     check: {path: /health, status: 200, within_seconds: 60}
-  - name: Tell the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "The split view and the AI summaries are off: {incident.title}. {rollback.url}"}
+    with: {text: "Split view and AI summaries were disabled: {incident.title}. {rollback.url}"}
     on_failure: continue
 
 if_it_fails: pulse-instant-rollback
 checklists:
   - title: First 15 minutes
     items:
-      - {text: Try the features next to those that are off., due_minutes: 15}
-      - {text: "Look at the support channel, social media and in-app feedback.", due_minutes: 15}
+      - {text: Test the features related to the disabled ones., due_minutes: 15}
+      - {text: "Monitor the support channel, social media and in-app feedback.", due_minutes: 15}

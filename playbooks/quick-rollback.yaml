@@ -1,8 +1,8 @@
-# The skeleton that fits every organisation: the quick rollback checklist, of which all others are made.
+# A generic template for any organisation, based on the quick rollback checklist.
 version: 1
 slug: quick-rollback
 name: Quick rollback
-summary: "The least that a rollback needs: tell the team, go back, verify, watch for 15 minutes, write it down."
+summary: "A minimal rollback: notify the team, roll back, verify, monitor for 15 minutes, and document."
 owner: Reliability Partner
 language: en
 tags: [skeleton]
@@ -11,37 +11,37 @@ recovery:
   usual_minutes: 3
   reach: application
   data_loss: never
-  impact: The whole application goes back to a known-good deployment.
-  best_for: Services without a playbook of their own. Copy it and make it yours.
+  impact: The entire application reverts to a known-good deployment.
+  best_for: Services without a dedicated playbook. Copy and customise this one.
 when_to_use:
-  - Something is broken since the last release, and this service has no playbook of its own.
+  - The last release caused an issue, and the service has no dedicated playbook.
 when_not_to_use:
   - The release ran a destructive migration.
 
 target_minutes: 30
-approvals: {any_of: [incident-commander, technical-lead], due_minutes: 5}   # confirm that it is necessary
+approvals: {any_of: [incident-commander, technical-lead], due_minutes: 5}   # confirm that a rollback is needed
 
 steps:
-  - name: Tell the team                             # notify the team
+  - name: Notify the team
     use: chat.post
-    with: {text: "{service.name} goes back from {release.version} to {target.version}: {incident.title}. {rollback.url}"}
+    with: {text: "Rolling back {service.name} from {release.version} to {target.version}: {incident.title}. {rollback.url}"}
     on_failure: continue
-  - name: Put the known-good deployment back        # execute
+  - name: Roll back to the known-good deployment    # execute
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
-  - name: Cut open pages off from the bad release    # with skew protection they would go on using its server
+  - name: Move active sessions off the bad release  # skew protection would keep them on it
     use: hosting.cut_off_pages
     with: {deployment: "{previous.reference}"}
     on_failure: continue
-  - name: The public address answers                # verify
+  - name: Check the public URL                      # verify
     check: {path: /, status: 200, within_seconds: 180}
 
 verification:                                       # monitor for 15 minutes
-  - title: The first 15 minutes
+  - title: First 15 minutes
     from_minutes: 0
     until_minutes: 15
     checks:
-      - {name: It still answers, check: {path: /, status: 200}}
+      - {name: Public URL still responds, check: {path: /, status: 200}}
     items:
-      - {text: People can do what they could do before., due_minutes: 15}
-records: [The incident]                             # document it
+      - {text: Core user flows work as before., due_minutes: 15}
+records: [Incident record]                          # document

@@ -51,24 +51,24 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: M
     """Point connections at the simulators' current URLs, and add those that an older demo lacked."""
     staging_only = set(practice_environment.staging_only_connections(organisation))
     for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
-        old_url, replacement = connection.base_url, simulator_info[connection.provider]["base_url"]
+        old_url, new_url = connection.base_url, simulator_info[connection.provider]["base_url"]
         if connection in staging_only:
-            replacement = practice_environment.base_url(connection.provider, simulator_info)
-        if old_url != replacement:
+            new_url = practice_environment.base_url(connection.provider, simulator_info)
+        if old_url != new_url:
             connection.settings = {
-                name: replacement if value == old_url else value for name, value in connection.settings.items()
+                name: new_url if value == old_url else value for name, value in connection.settings.items()
             }
-            connection.base_url = replacement
+            connection.base_url = new_url
             connection.save(update_fields=["base_url", "settings"])
     for environment in Environment.objects.filter(organisation=organisation, kind="production"):
         filled_roles = set(environment.connections.values_list("role", flat=True))
-        replacement = {
+        missing_connections = {
             role: _get_or_create_connection(organisation, slug, simulator_info)
             for role, slug in team.connections.items()
             if role not in filled_roles
         }
-        if replacement:
-            lifecycle.change_environment(environment, by=SYSTEM, connections=replacement)
+        if missing_connections:
+            lifecycle.change_environment(environment, by=SYSTEM, connections=missing_connections)
     connect_extra_providers(team, organisation, simulator_info)
 
 

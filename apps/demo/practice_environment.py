@@ -93,7 +93,7 @@ def _connect(
     return connections.connect(
         organisation,
         by=SYSTEM,
-        name=f"{registry.get_provider(slug).name} for practice",
+        name=f"{registry.get_provider(slug).name} (staging)",
         provider=slug,
         base_url=base_url(slug, simulator_info),
         settings=account["settings"],

@@ -221,7 +221,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
         severity="P1",
         service=environment.service,
         environment=environment,
-        summary="Everything else in the portal works.",
+        summary="The rest of the portal is unaffected.",
         started_at=started_at,
         externally_visible=True,
         affected_users_percent=65,
@@ -253,6 +253,7 @@ def _backfill_probe_history(environment: Environment, started_at: datetime, now:
     """Create the probe rounds from before the demo started, matching how the simulated site would have responded."""
     rounds, timestamp = [], now - PROBE_HISTORY
     while timestamp < now:
+        # Failures ramp up by one every 40 seconds, to 4 of the 12 requests (a 33% error rate).
         failure_count = 0 if timestamp < started_at else min(4, int((timestamp - started_at).total_seconds() // 40) + 1)
         rounds.append(
             ProbeRound(
@@ -289,7 +290,7 @@ def _update_team(team: Team, organisation: Organisation, simulator_info: Mapping
 
 def _write_sign_ins(data_dir: Path, password: str) -> None:
     """Write the email addresses and shared password that bin/demo and the sign-in page display."""
-    lines = [f"Password for everybody: {password}", ""]
+    lines = [f"Password for all accounts: {password}", ""]
     for team in TEAMS:
         lines.append(team.name)
         lines += [f"  {role}@{team.slug}.example".ljust(52) + name for role, name in team.people.items()]

@@ -1,6 +1,7 @@
 """Approval rules of the demo teams, based on their written procedures.
 
 Approval requirements that are specific to one playbook are defined in that playbook.
+Rules are looked up by name when an existing demo is updated, so renaming one would create a duplicate.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ MOTION_MAVERICKS_RULES: Rules = (
     {**RESTORE_RULE, "all_of": ["founder"]},
     {
         "name": "The Incident Commander authorises",
-        "because": "Nothing is executed before it is authorised; where the commander asks, their substitute does it.",
+        "because": "Every rollback requires authorisation. If the commander is the requester, their backup approver "
+        "decides.",
         "kinds": ["rollback.start"],
         "severities": ["P0", "P1", "P2", "P3"],
         "all_of": ["incident-commander"],
@@ -25,7 +27,7 @@ MOTION_MAVERICKS_RULES: Rules = (
     },
     {
         "name": "Releases of the portal",
-        "because": "Taking a release back concerns the business and the clients.",
+        "because": "Rolling back a release affects the business and its clients.",
         "kinds": ["rollback.start"],
         "procedures": ["portal-release-rollback"],
         "all_of": ["founder", "client-success-lead"],
@@ -33,7 +35,7 @@ MOTION_MAVERICKS_RULES: Rules = (
     },
     {
         "name": "Hotfixes",
-        "because": "A hotfix skips the usual release, so two look at it.",
+        "because": "Hotfixes bypass the normal release process, so they require two approvals.",
         "kinds": ["hotfix.gate"],
         "all_of": ["technical-lead", "reliability-partner"],
         "due_minutes": 15,
@@ -44,7 +46,7 @@ PARTPULSE_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["human-owner"]},
     {  # one approval per attempt
         "name": "Before the next try",
-        "because": "The original defect is still open: the fix is authorised afresh.",
+        "because": "The original defect is still open, so each attempt requires a new approval.",
         "kinds": ["deployment.redeploy", "rollback.retry"],
         "any_of": ["human-owner", "engineering-lead"],
         "due_minutes": 30,
@@ -54,7 +56,7 @@ DERRIMUT_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # notified afterwards
         "name": "P0 starts at once",
-        "because": "Waiting costs more than going back.",
+        "because": "For a P0, delay costs more than a rollback.",
         "kinds": ["rollback.start"],
         "severities": ["P0"],
         "told_after": ["engineering-lead", "cto", "on-call-engineer"],
@@ -62,7 +64,7 @@ DERRIMUT_RULES: Rules = (
     },
     {
         "name": "P1 with the Engineering Lead",
-        "because": "The Engineering Lead is consulted first.",
+        "because": "The Engineering Lead must be consulted first.",
         "kinds": ["rollback.start"],
         "severities": ["P1"],
         "all_of": ["engineering-lead"],
@@ -73,7 +75,7 @@ PULSE_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # escalation only; the playbook defines who approves the start
         "name": "Pulse escalates",
-        "because": "On call first, then up the ladder.",
+        "because": "Notify the on-call engineer first, then follow the escalation policy.",
         "kinds": ["rollback.start"],
         "environment_kinds": ["production"],
         "any_of": ["on-call-engineer", "engineering-manager", "engineering-lead", "cto"],

@@ -76,8 +76,8 @@ TEAMS = (
             ("/share/probe",),
             ("new-share-links", "share-signing-v2"),
             (
-                "Share links made since the release were signed with the new key and stop opening; "
-                "they can be sent again.",
+                "Share links created since the release were signed with the new key and will stop working. "
+                "They can be resent.",
             ),
             ({"id": "0042_share_key_id", "kind": "additive", "reversible": True},),
             ({"name": "SHARE_SIGNING_KEY_ID"},),
@@ -155,7 +155,7 @@ TEAMS = (
             "founder": "Imogen Clarke",
             "stakeholder": "Zoe Hart",
         },
-        ServiceSpec("messages", "Pulse Messages", "Everybody who sends messages", 15, ("/", "/api/health")),
+        ServiceSpec("messages", "Pulse Messages", "All messaging users", 15, ("/", "/api/health")),
         {
             "hosting": "vercel",
             "flags": "http",
@@ -164,7 +164,7 @@ TEAMS = (
             "database": "supabase",
             "errors": "sentry",
             "metrics": "posthog",
-            "paging": "pagerduty",  # a signal pages who is on call
+            "paging": "pagerduty",  # a trigger pages the on-call engineer
             "status": "cachet",
         },
         ("lighthouse",),

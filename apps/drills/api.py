@@ -24,18 +24,18 @@ router = Router(tags=["drills"])
 
 
 class NewDrill(rest_api.Body):
-    """The playbook to practise, the date and the leader."""
+    """The playbook to drill, the date and the drill leader."""
 
-    playbook: str = Field(description="The slug of a published playbook")
+    playbook: str = Field(description="Slug of a published playbook")
     day: date
-    leader: str | None = Field(None, description="The id of a person")
+    leader: str | None = Field(None, description="User ID of the drill leader")
 
 
 class NewPractice(rest_api.Body):
-    """The playbook to practise now, and the environment to use."""
+    """The playbook to drill now, and the environment to use."""
 
-    playbook: str = Field(description="The slug of a published playbook")
-    environment: str = Field(description="The id of an environment that is not production")
+    playbook: str = Field(description="Slug of a published playbook")
+    environment: str = Field(description="ID of a non-production environment")
 
 
 class NewOutcome(rest_api.Body):
@@ -57,7 +57,7 @@ class NewCalendar(rest_api.Body):
     name: str
 
 
-@router.get("/drills", response=dict, summary="Every drill that was planned or held, newest first")
+@router.get("/drills", response=dict, summary="List drills, newest first")
 def list_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Step timings are available from `GET /drills/{id}`."""
     may_read(request.actor).raise_if_denied()
@@ -65,17 +65,17 @@ def list_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str,
     return rest_api.paginate(request, drills, order="-day", render=as_json)
 
 
-@router.get("/drills/coming", response=dict, summary="What is practised next, of every playbook")
+@router.get("/drills/coming", response=dict, summary="List upcoming drills")
 def list_coming_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Earliest first. `drill` is null if the date is only derived from the playbook's drill interval."""
     may_read(request.actor).raise_if_denied()
     return rest_api.paginate_list(request, list_upcoming(request.organisation), render=_serialize_upcoming)
 
 
-@router.post("/drills", response={201: dict}, summary="Plan a drill, or move it")
+@router.post("/drills", response={201: dict}, summary="Schedule or reschedule a drill")
 @rest_api.idempotent
 def create_drill(request: Request, body: NewDrill) -> Status:
-    """A playbook has at most one open drill. Planning it again reschedules that drill."""
+    """A playbook has at most one open drill. Scheduling it again reschedules that drill."""
     rest_api.require_scope(request, rest_api.WRITE)
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
     leader = rest_api.resolve_reference(Person, request, "leader", pk=body.leader) if body.leader else None
@@ -83,7 +83,7 @@ def create_drill(request: Request, body: NewDrill) -> Status:
     return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
-@router.post("/drills/practice", response={201: dict}, summary="Begin to practise a playbook")
+@router.post("/drills/practice", response={201: dict}, summary="Start a drill")
 @rest_api.idempotent
 def start_drill(request: Request, body: NewPractice) -> Status:
     """Propose the playbook for the returned `incident`, as in a real incident."""
@@ -96,7 +96,7 @@ def start_drill(request: Request, body: NewPractice) -> Status:
     return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
-@router.get("/drills/{id}", response=dict, summary="One drill, with the time of every step")
+@router.get("/drills/{id}", response=dict, summary="Get a drill with step timings")
 def get_drill(request: Request, id: str) -> dict[str, Any]:
     """Each step has `expected_seconds` and `took_seconds`; the latter is null until the step has finished."""
     may_read(request.actor).raise_if_denied()
@@ -104,7 +104,7 @@ def get_drill(request: Request, id: str) -> dict[str, Any]:
     return {**as_json(drill), "runs": [_serialize_run(run) for run in list_run_timings(drill.incident)]}
 
 
-@router.post("/drills/{id}/outcome", response={201: dict}, summary="Close a drill with what was learned")
+@router.post("/drills/{id}/outcome", response={201: dict}, summary="Close a drill and record the outcome")
 @rest_api.idempotent
 def create_drill_outcome(request: Request, id: str, body: NewOutcome) -> Status:
     """Returns 409 while one of the drill's runs is in progress."""
@@ -114,17 +114,17 @@ def create_drill_outcome(request: Request, id: str, body: NewOutcome) -> Status:
     return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
-@router.post("/drills/{id}/cancellation", response={201: dict}, summary="Call a drill off")
+@router.post("/drills/{id}/cancellation", response={201: dict}, summary="Cancel a drill")
 @rest_api.idempotent
 def create_drill_cancellation(request: Request, id: str, body: Reason) -> Status:
-    """The next drill follows from the playbook's drill interval."""
+    """The next drill is scheduled from the playbook's drill interval."""
     rest_api.require_scope(request, rest_api.WRITE)
     drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
     lifecycle.cancel(drill, by=rest_api.require_person(request), reason=body.reason)
     return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
-@router.post("/drill-calendars", response={201: dict}, summary="Make an address for a calendar program")
+@router.post("/drill-calendars", response={201: dict}, summary="Create a calendar feed URL")
 @rest_api.idempotent
 def create_drill_calendar(request: Request, body: NewCalendar) -> Status:
     """`url` needs no authentication. It stops working when it is revoked or its owner loses access."""
@@ -140,7 +140,7 @@ def create_drill_calendar(request: Request, body: NewCalendar) -> Status:
     )
 
 
-@router.delete("/drill-calendars/{id}", response={204: None}, summary="Revoke an address of the calendar")
+@router.delete("/drill-calendars/{id}", response={204: None}, summary="Revoke a calendar feed URL")
 def delete_drill_calendar(request: Request, id: str) -> Status:
     """Revokes your own feed URL; administrators can revoke any. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)

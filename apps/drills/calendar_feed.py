@@ -26,7 +26,7 @@ from apps.timeline.exceptions import ApplicationError, NotFoundError
 SALT = "drills.calendar"
 MAX_FEEDS_PER_PERSON = 10
 MAX_NAME_LENGTH = 120
-NOT_FOUND_MESSAGE = "This calendar is not here any more. Make a new address on the page of drills."
+NOT_FOUND_MESSAGE = "This calendar feed is no longer available. Create a new feed URL on the Drills page."
 
 
 @transaction.atomic
@@ -37,10 +37,11 @@ def create(*, by: Person, name: str) -> Calendar:
     """
     may_read(by).raise_if_denied()
     name = clean_text(name, "name", limit=MAX_NAME_LENGTH)
+    # Lock the user's row so that concurrent requests cannot exceed the limit.
     Person.objects.select_for_update(no_key=True).get(pk=by.pk)
     if Calendar.objects.filter(author=by, revoked_at=None).count() >= MAX_FEEDS_PER_PERSON:
         raise ApplicationError(
-            f"You have {MAX_FEEDS_PER_PERSON} addresses already. Nothing was made. Revoke one that is not used."
+            f"You have reached the limit of {MAX_FEEDS_PER_PERSON} feed URLs. Revoke an unused one first."
         )
     calendar = Calendar.objects.create(organisation_id=by.organisation_id, author=by, name=name)
     record_event(events.CALENDAR_SHARED, calendar, by=by)
@@ -83,7 +84,7 @@ def render_ics(name: str, drills: Iterable[UpcomingDrill], now: datetime) -> str
 
 def _iter_event_lines(upcoming: UpcomingDrill, timestamp: str) -> Iterator[str]:
     url = settings.BASE_URL + reverse("drills:drills")
-    leader_note = f"Led by {upcoming.leader.name}. " if upcoming.leader else "Nobody leads it yet. "
+    leader_note = f"Led by {upcoming.leader.name}. " if upcoming.leader else "No leader assigned. "
     for index, day in enumerate(upcoming.iter_dates()):
         yield "BEGIN:VEVENT"
         yield f"UID:{upcoming.playbook.pk}-{day:%Y%m%d}@rollback-portal"

@@ -22,8 +22,8 @@ MAX_INELIGIBLE_ENVIRONMENTS = 10
 class PlanForm(forms.Form):
     """The date and the leader of a drill."""
 
-    day = forms.DateField(label="On", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    leader = PickerField(label="Who leads", required=False, empty="Nobody yet")
+    day = forms.DateField(label="Date", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
+    leader = PickerField(label="Leader", required=False, empty="Unassigned")
 
     def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -36,7 +36,7 @@ class StartForm(forms.Form):
     `ineligible_environments` lists the first few other environments, each with its missing connections.
     """
 
-    environment = PickerField(label="Where")
+    environment = PickerField(label="Environment")
 
     def __init__(self, *args: Any, person: Person, playbook: Playbook, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -56,10 +56,10 @@ class StartForm(forms.Form):
 class OutcomeForm(forms.Form):
     """The outcome of a drill and the lessons learned."""
 
-    outcome = forms.ChoiceField(label="What came of it", choices=Outcome.choices, widget=forms.RadioSelect)
+    outcome = forms.ChoiceField(label="Outcome", choices=Outcome.choices, widget=forms.RadioSelect)
     lessons = forms.CharField(
-        label="Lessons",
+        label="Lessons learned",
         max_length=MAX_TEXT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 5}),
-        help_text="What was missing or wrong in the playbook? Change it right away.",
+        help_text="Note anything missing or incorrect in the playbook, then update it.",
     )

@@ -40,14 +40,16 @@ def plan(playbook: Playbook, *, by: Person, day: date, leader: Person | None = N
     may_declare(by).raise_if_denied()
     playbook = _lock_playbook(playbook)
     if playbook.published_id is None or playbook.retired_at:
-        raise ApplicationError(f"“{playbook.name}” is not published, so nobody can practise it. Nothing was planned.")
+        raise ApplicationError(f"“{playbook.name}” is unpublished or retired. No drill was scheduled.")
     if not timezone.localdate() <= day <= MAX_DATE:
-        raise InvalidInputError("Choose today or a day that is still to come.", field="day")
+        raise InvalidInputError("Select today or a future date.", field="day")
     if leader is not None and not leader.active:
-        raise InvalidInputError(f"{leader.name} has left. Choose somebody who is here.", field="leader")
+        raise InvalidInputError(f"{leader.name} is deactivated. Select an active user.", field="leader")
     drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN_STATES)).first()
     if drill and drill.state != DrillState.PLANNED:
-        raise ApplicationError("This drill is under way. Nothing was changed. Close it first.", state=drill.state)
+        raise ApplicationError(
+            "This drill is in progress. Close it before scheduling another. Nothing was changed.", state=drill.state
+        )
     event_kind = events.RESCHEDULED if drill else events.PLANNED
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook)
     drill.day, drill.leader = day, leader
@@ -66,7 +68,10 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
     """
     may_declare(by, environment).raise_if_denied()
     if is_production(environment.kind):
-        raise ApplicationError(f"{environment} is in production. Nothing was begun. Choose another environment.")
+        raise ApplicationError(
+            f"{environment} is a production environment. The drill was not started. Select a non-production "
+            "environment."
+        )
     playbook = _lock_playbook(playbook)
     _require_isolated_from_production(playbook, environment)
     drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN_STATES)).first()
@@ -79,7 +84,7 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
         severity=Severity.P3,
         service=environment.service,
         environment=environment,
-        summary="This is practice. Nobody outside is affected.",
+        summary="This is a drill. No customers are affected.",
     )
     drill.environment, drill.started_at, drill.leader = environment, timezone.now(), drill.leader or by
     drill.save()
@@ -98,7 +103,7 @@ def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
     drill = _lock_drill(drill)
     may_declare(by, drill.environment).raise_if_denied()
     if outcome not in Outcome.values:
-        raise InvalidInputError(f"The outcome is one of {', '.join(Outcome.values)}.", field="outcome")
+        raise InvalidInputError(f"The outcome must be one of: {', '.join(Outcome.values)}.", field="outcome")
     lessons = clean_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.HELD)
     if drill.incident and drill.incident.resolved_at is None:
@@ -134,11 +139,11 @@ def _require_isolated_from_production(playbook: Playbook, environment: Environme
         (use for role, use in get_roles_reaching_production(environment).items() if role in action_roles), None
     )
     if production_use:
-        verb = "used once" if production_use.is_past else "uses"
+        verb = "previously used" if production_use.is_past else "uses"
         raise ApplicationError(
-            f"{environment} acts on what {production_use.environment} {verb} by "
-            f"“{production_use.connection.name}”: a drill here would "
-            "change production. Nothing was begun. Connect an account or project of its own first."
+            f"{environment} shares resources that {production_use.environment} {verb} through "
+            f"“{production_use.connection.name}”, so a drill would change production. The drill was not "
+            "started. Connect a separate account or project first."
         )
 
 

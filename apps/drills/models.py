@@ -13,9 +13,9 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 class Outcome(models.TextChoices):
     """The outcome of a drill."""
 
-    WORKED = "worked", "It worked as written"
-    TROUBLE = "trouble", "It worked, with trouble"
-    FAILED = "failed", "It did not work"
+    WORKED = "worked", "Passed"
+    TROUBLE = "trouble", "Passed with issues"
+    FAILED = "failed", "Failed"
 
 
 class Drill(OrganisationRow):

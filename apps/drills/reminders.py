@@ -57,14 +57,15 @@ def _remind_organisation(organisation: Organisation) -> int:
 
 
 def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: date) -> int:
+    """Queue the chat and email reminders for one drill, and return how many are new."""
     is_overdue = upcoming.day < today
     timing_text = (
-        f"was to be practised on {upcoming.day:%d %B}, and was not"
+        f"was due on {upcoming.day:%d %B} and is overdue"
         if is_overdue
-        else f"is practised on {upcoming.day:%A, %d %B}"
+        else f"is scheduled for {upcoming.day:%A, %d %B}"
     )
-    leader_note = f"{upcoming.leader.name} leads." if upcoming.leader else "Nobody leads it yet."
-    text = f"“{upcoming.playbook.name}” {timing_text}. {leader_note}\n{settings.BASE_URL}{_get_list_url()}"
+    leader_note = f"Leader: {upcoming.leader.name}." if upcoming.leader else "No leader assigned."
+    text = f"The drill of “{upcoming.playbook.name}” {timing_text}. {leader_note}\n{settings.BASE_URL}{_get_list_url()}"
     outbox_options: dict[str, Any] = {
         "reason": f"drill-{'late' if is_overdue else 'soon'}:{upcoming.playbook.pk}:{upcoming.day}"
     }

@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 class DrillState(TextChoices):
     """The lifecycle state of a drill."""
 
-    PLANNED = "planned", "Planned"
-    UNDER_WAY = "under_way", "Under way"
-    HELD = "held", "Held"
-    CALLED_OFF = "called_off", "Called off"
+    PLANNED = "planned", "Scheduled"
+    UNDER_WAY = "under_way", "In progress"
+    HELD = "held", "Completed"
+    CALLED_OFF = "called_off", "Cancelled"
 
 
 S = DrillState
@@ -37,6 +37,6 @@ def transition(drill: Drill, new_state: str) -> None:
     if new_state not in TRANSITIONS[drill.state]:
         current = S(drill.state)
         raise ApplicationError(
-            f"This drill is {current.label.lower()} already. Nothing was changed.", state=current.value
+            f"This drill is already {current.label.lower()}. Nothing was changed.", state=current.value
         )
     drill.state = new_state

@@ -9,6 +9,7 @@ from apps.incidents.models import Incident
 from apps.rollbacks.models import Rollback, Step
 
 SLOW_FACTOR = 1.5  # times the typical duration
+MIN_SLOW_MARGIN = timedelta(seconds=5)  # ignores jitter on very short steps
 
 
 @dataclass(frozen=True)
@@ -23,7 +24,7 @@ class StepTiming:
     def is_slow(self) -> bool:
         """True if the step took significantly longer than expected."""
         return self.actual is not None and self.actual > max(
-            self.expected * SLOW_FACTOR, self.expected + timedelta(seconds=5)
+            self.expected * SLOW_FACTOR, self.expected + MIN_SLOW_MARGIN
         )
 
 

@@ -57,6 +57,7 @@ def list_upcoming(organisation: Organisation) -> list[UpcomingDrill]:
     upcoming_drills = []
     for playbook in list_published(organisation.pk):
         drill = drill_by_playbook.get(playbook.pk)
-        if day := drill.day if drill else get_next_drill_date(playbook.drilled_or_published_at, playbook.definition):
+        day = drill.day if drill else get_next_drill_date(playbook.drilled_or_published_at, playbook.definition)
+        if day:
             upcoming_drills.append(UpcomingDrill(playbook, day, drill))
     return sorted(upcoming_drills, key=lambda upcoming: (upcoming.day, upcoming.playbook.name))

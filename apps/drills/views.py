@@ -68,7 +68,7 @@ def plan_drill(request: Request, slug: str) -> HttpResponse:
         except InvalidInputError as error:
             form.add_error(str(error.extra.get("field", "")) or None, error.message)
         else:
-            messages.success(request, "The drill is planned. The person who leads it gets a reminder a week before.")
+            messages.success(request, "Drill scheduled. The leader is reminded one week in advance.")
             return redirect("drills:drills")
     return _render_plan_page(request, playbook, form, StartForm(person=request.person, playbook=playbook))
 
@@ -82,7 +82,7 @@ def start_drill(request: Request, slug: str) -> HttpResponse:
     if not form.is_valid():
         return _render_plan_page(request, playbook, _build_plan_form(request, playbook), form)
     drill = lifecycle.start(playbook, by=request.person, **form.cleaned_data)
-    messages.success(request, "The drill has begun. From here on everything is as in earnest, and every step is timed.")
+    messages.success(request, "Drill started. Proceed as in a real incident. Each step is timed.")
     return redirect(f"{reverse('rollbacks:new')}?incident={drill.incident_id}&playbook={slug}&kind={playbook.kind}")
 
 
@@ -116,14 +116,14 @@ def close_drill(request: Request, pk: UUID) -> HttpResponse:
     if not form.is_valid():
         return render(request, "drills/drill.html", _build_detail_context(request, drill, form), status=422)
     lifecycle.close(drill, by=request.person, **form.cleaned_data)
-    messages.success(request, "The drill is closed. It counts as practice of its playbook.")
+    messages.success(request, "Drill closed and recorded for this playbook.")
     return redirect("drills:drill", pk)
 
 
 @require_POST
 def cancel_drill(request: Request, pk: UUID) -> HttpResponse:
     lifecycle.cancel(_get_drill_or_404(request, pk), by=request.person, reason=request.POST.get("reason", ""))
-    messages.success(request, "The drill is called off.")
+    messages.success(request, "Drill cancelled.")
     return redirect("drills:drills")
 
 
@@ -131,7 +131,9 @@ def cancel_drill(request: Request, pk: UUID) -> HttpResponse:
 def create_calendar(request: Request) -> HttpResponse:
     """Create a personal calendar feed URL."""
     calendar_feed.create(by=request.person, name=request.POST.get("name", ""))
-    messages.success(request, "Give the address to your calendar program. Everybody with it can read the calendar.")
+    messages.success(
+        request, "Feed URL created. Add it to your calendar app. Anyone with the URL can view the calendar."
+    )
     return redirect(f"{reverse('drills:drills')}#calendar")
 
 
@@ -139,7 +141,7 @@ def create_calendar(request: Request) -> HttpResponse:
 def revoke_calendar(request: Request, pk: UUID) -> HttpResponse:
     """Revoke a calendar feed URL."""
     calendar_feed.revoke(get_or_404(Calendar, request, pk=pk), by=request.person)
-    messages.success(request, "That address leads nowhere any more.")
+    messages.success(request, "Feed URL revoked.")
     return redirect(f"{reverse('drills:drills')}#calendar")
 
 
@@ -149,7 +151,7 @@ def ics_feed(request: HttpRequest, word: str) -> HttpResponse:
     """Serve the feed to anyone with the signed URL. Needs no account or cookie, and is marked noindex."""
     calendar = calendar_feed.get_by_token(word)
     ics = calendar_feed.render_ics(
-        f"Drills of {calendar.organisation.name}", list_upcoming(calendar.organisation), timezone.now()
+        f"{calendar.organisation.name} drills", list_upcoming(calendar.organisation), timezone.now()
     )
     headers = {"Cache-Control": "private, max-age=900", "X-Robots-Tag": "noindex, nofollow"}
     return HttpResponse(ics, content_type="text/calendar; charset=utf-8", headers=headers)

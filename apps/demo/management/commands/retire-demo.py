@@ -14,25 +14,24 @@ from apps.demo.seed import PASSWORD_FILE, SIGN_INS_FILE
 class Command(BaseCommand):
     """The retire-demo command."""
 
-    help = "End every sign-in and token of a demonstration for good, so that what people added can go on."
+    help = "Permanently disable all demo accounts and tokens, keeping the data that users added."
     requires_system_checks = []  # they load every URL pattern, which is slow
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Revoke the demo's access first, and only then mark the data directory as an installation."""
         credential_files = [settings.DATA_DIR / name for name in (PASSWORD_FILE, SIGN_INS_FILE)]
         if not people.is_demo() and not any(path.exists() for path in credential_files):
-            raise CommandError("There is no demonstration here. Nothing was changed.")
+            raise CommandError("No demo found. Nothing was changed.")
         people_count, token_count = people.retire_demo_accounts()
         for path in credential_files:
             path.unlink(missing_ok=True)
         (settings.DATA_DIR / "was-set-up").touch()
-        self.stdout.write(
-            f"{people_count} people of the demonstration can no longer sign in, and {token_count} tokens ended."
-        )
+        self.stdout.write(f"Deactivated {people_count} demo users and revoked {token_count} tokens.")
         administrators = Person.objects.filter(active=True, roles__rights__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
-                f"Nobody administers {organisation.name} now. If you need it: "
-                f"{settings.CALLED('portal person create')} EMAIL --organisation {organisation.slug} --role admin"
+                f"{organisation.name} now has no administrator. To add one, run: "
+                f"{settings.CALLED('portal person create')} EMAIL --organisation {organisation.slug} --role "
+                "admin"
             )
-        self.stdout.write(f"Stop the demonstration if it runs, and start the product with {settings.CALLED('up')}.")
+        self.stdout.write(f"Stop the demo if it is running, then start the portal with {settings.CALLED('up')}.")

@@ -38,7 +38,7 @@ def _find_issue(world: World, identifier: str) -> tuple[dict[str, Any], dict[str
         for issue in workspace["issues"].values():
             if identifier == f"{workspace['team']['key']}-{issue['number']}":
                 return workspace, issue
-    raise LookupError(f"No issue {identifier}.")
+    raise LookupError(f"Issue {identifier} not found.")
 
 
 CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {

@@ -44,7 +44,7 @@ def _get_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
         if params["channel"] in (channel["id"], channel["name"]):
             matching_channel: dict[str, Any] = channel
             return matching_channel
-    raise LookupError(f"No channel {params['channel']!r}.")
+    raise LookupError(f"Channel {params['channel']!r} not found.")
 
 
 def create_workspace(world: World, params: dict[str, Any]) -> dict[str, Any]:

@@ -22,7 +22,7 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
                 button = _require_button(message, str(params["action"]))
                 payload = _build_click_payload(world, workspace, channel, message, button, str(params["user"]))
                 return _deliver_if_requested(world, params, "interactive", payload)
-    raise LookupError(f"No message {params['ts']!r}.")
+    raise LookupError(f"Message {params['ts']!r} not found.")
 
 
 def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, Any]:
@@ -55,7 +55,7 @@ def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
             if element.get("action_id") == action_id:
                 button: dict[str, Any] = element
                 return button
-    raise LookupError(f"The message has no button {action_id!r} any more.")
+    raise LookupError(f"Button {action_id!r} is no longer on the message.")
 
 
 def _build_click_payload(

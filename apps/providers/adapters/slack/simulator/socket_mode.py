@@ -56,7 +56,7 @@ def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, Any]:
     envelope = {"envelope_id": str(uuid.uuid4()), "accepts_response_payload": False, **params["envelope"]}
     connections = _list_connections(world, params)
     if not connections:
-        raise LookupError("No line is open.")
+        raise LookupError("No Socket Mode connection is open.")
     connections[-1].send(json.dumps(envelope))
     return {"envelope_id": envelope["envelope_id"]}
 

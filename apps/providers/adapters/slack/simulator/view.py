@@ -31,7 +31,7 @@ def channel_page(world: World, request: Request, organisation: str, channel: str
     for conversation in workspace["channels"].values():
         if channel in (conversation["id"], conversation["name"]):
             return html_response(_render_channel(world, workspace, conversation, request.query_param("as")))
-    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
+    return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
 @ROUTES.add("GET", "/view/{channel}")
@@ -43,7 +43,7 @@ def first_matching_channel_page(world: World, request: Request, channel: str) ->
                 return html_response(
                     _render_channel(world, world.state("slack")["workspaces"][organisation.slug], conversation, "")
                 )
-    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
+    return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
 @ROUTES.add("POST", "/view/{organisation}/{channel}", mutates=False)
@@ -59,7 +59,7 @@ def submit_interaction(world: World, request: Request, organisation: str, channe
             interactions.run_slash_command(world, {**params, "command": command_name, "text": text})
     except LookupError as error:
         return html_response(
-            render_document("Nobody heard it", f"<h1>Nobody heard it</h1><p>{escape(str(error))}</p>"), 409
+            render_document("Delivery failed", f"<h1>Delivery failed</h1><p>{escape(str(error))}</p>"), 409
         )
     redirect_url = f"{quote(channel)}?as={quote(form.get('user', ''))}"
     return html_response("", 303, location=redirect_url)
@@ -71,7 +71,7 @@ def _render_channel(world: World, workspace: dict[str, Any], conversation: dict[
         for message in reversed(conversation["messages"])
     )
     title = f"#{conversation['name']} · {workspace['team']['name']}"
-    empty_html = "<p>Nothing has been said here yet.</p>"
+    empty_html = "<p>No messages yet.</p>"
     body = (
         f"<h1>{escape(title)}</h1><p>Simulated Slack channel. "
         f"Newest first.</p>{_render_command_form(workspace, selected_user)}"
@@ -97,7 +97,7 @@ def _render_user_select(workspace: dict[str, Any], selected_user: str) -> str:
 def _render_command_form(workspace: dict[str, Any], selected_user: str) -> str:
     input_html = '<input name="typed" value="/rollback link" aria-label="Command">'
     return (
-        f'<form method="post">{input_html} <button>Type it</button> '
+        f'<form method="post">{input_html} <button>Send command</button> '
         f"{_render_user_select(workspace, selected_user)}</form><hr>"
     )
 
@@ -108,11 +108,11 @@ def _render_ephemeral_messages(world: World, workspace: dict[str, Any], conversa
         -MAX_EPHEMERAL_MESSAGES:
     ]
     labelled_messages = [
-        (f"Only {workspace['users'][message['user']]['real_name']} sees this", message)
+        (f"Only visible to {workspace['users'][message['user']]['real_name']}", message)
         for message in reversed(recent_messages)
     ]
     labelled_messages += [
-        ("Only who typed the command sees this", message)
+        ("Only visible to the user who ran the command", message)
         for message in interactions.list_command_responses(world, workspace["organisation"])[-1:]
     ]
     return "".join(
