@@ -7,20 +7,19 @@ ROLES = {
     "chat": "Chat",
     "paging": "Paging",
     "database": "Database",
-    "data": "Data, to count and read",
+    "data": "Data (read-only)",
     "code": "Code",
     "tracker": "Tracker",
-    "mail": "Mail",
-    "phone": "Calls and texts",
+    "mail": "Email",
+    "phone": "Voice and SMS",
     "status": "Status page",
-    "errors": "Errors",
+    "errors": "Error tracking",
     "metrics": "Metrics",
     "backend": "Backend functions",
     "media": "Media",
     "payments": "Payments",
-    "identity": "Users and sign-in",
+    "identity": "Identity",
 }
 READ_ONLY_ROLES = frozenset({"data"})
-NOTIFICATION_ROLES = frozenset(
-    {"chat", "paging", "mail", "phone", "status", "tracker"}
-)  # these never change a running system
+# These roles never change a running system.
+NOTIFICATION_ROLES = frozenset({"chat", "paging", "mail", "phone", "status", "tracker"})

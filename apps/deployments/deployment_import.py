@@ -100,7 +100,7 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             f"{version} in {environment}, "
             f"{deployed_at.astimezone(get_organisation_time_zone(import_request.organisation)):%Y-%m-%d %H:%M %Z}"
         )
-        duplicate_note = "Is registered already." if registered_names[environment.pk] & {reference, version} else ""
+        duplicate_note = "Already registered." if registered_names[environment.pk] & {reference, version} else ""
         return ImportEntry((environment.pk, reference), label, fields, duplicate_note)
 
     return validate_row
@@ -113,7 +113,7 @@ def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str
         lifecycle.register_deployment(fields.pop("environment"), by=import_request.by, **fields)
     environment_ids = {row["environment"].pk for row in rows}
     Environment.objects.filter(pk__in=environment_ids).update(look_at=None)  # poll immediately
-    return "Mark those that worked as good, and they can be rolled back to."
+    return "Mark successful deployments as known good to use them as rollback targets."
 
 
 def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:
@@ -127,7 +127,7 @@ def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, s
             "deployed_at": deployment.deployed_at.isoformat(),
             "service": deployment.service.slug,
             "environment": deployment.environment.name,
-            "good": {True: "yes", False: "no"}.get(deployment.good, "") if deployment.good is not None else "",
+            "good": {True: "yes", False: "no", None: ""}[deployment.good],
             "flags": "; ".join(deployment.flags),
         }
 
@@ -159,9 +159,12 @@ def _resolve_environment(cells: Cells, environments: Sequence[Environment], defa
     row_text = " ".join(filter(None, (cells.get("service", ""), cells.get("environment", ""))))
     if matches or not row_text:
         raise ParseError(
-            "The row does not say where. Choose the environment, or add the columns Service and Environment."
+            "Could not determine the environment for this row. Choose a default environment, or add Service "
+            "and Environment columns."
         )
-    raise ParseError(f"“{excerpt(row_text)}” is no environment in which you may register deployments.")
+    raise ParseError(
+        f"Environment “{excerpt(row_text)}” not found, or you do not have permission to register deployments in it."
+    )
 
 
 def _parse_deployed_at(text: str, import_request: ImportContext) -> datetime:
@@ -172,7 +175,7 @@ def _parse_deployed_at(text: str, import_request: ImportContext) -> datetime:
             deployed_at, get_organisation_time_zone(import_request.organisation), timezone.now()
         )
     if deployed_at > timezone.now():
-        raise ParseError(f"“{excerpt(text)}” lies in the future.")
+        raise ParseError(f"“{excerpt(text)}” is in the future.")
     return validation.clean_timestamp(deployed_at, "deployed_at")
 
 
@@ -183,9 +186,7 @@ def _parse_good(text: str) -> bool | None:
 
 
 def _build_option_fields(person: Person) -> dict[str, forms.Field]:
-    environment_field = PickerField(
-        label="Where, if a row does not say", required=False, empty="As the rows say", by_value=True
-    )
+    environment_field = PickerField(label="Default environment", required=False, empty="None", by_value=True)
     environment_field.picker = get_picker("environments", person, REGISTER_DEPLOYMENTS)
     return {"environment": environment_field}
 
@@ -194,7 +195,7 @@ DEPLOYMENT_IMPORT = Importer(
     slug="deployments",
     singular="deployment",
     plural="deployments",
-    intro="What went out before: the tags of a repository, the list of a host, or a table that somebody has kept.",
+    intro="Import past deployments from repository tags, a hosting provider's export or a spreadsheet.",
     list_title="Services",
     list_url_name="deployments:services",
     columns=COLUMNS,

@@ -16,9 +16,7 @@ def parse_kind(text: str) -> str:
     kind = text.strip().lower()
     if kind not in ENVIRONMENT_KINDS:
         valid_kinds = f"{', '.join(ENVIRONMENT_KINDS[:-1])} or {ENVIRONMENT_KINDS[-1]}"
-        raise InvalidInputError(
-            f"There is no kind of environment called “{text[:40]}”. Give {valid_kinds}.", field="kind"
-        )
+        raise InvalidInputError(f"Invalid environment kind “{text[:40]}”: expected {valid_kinds}.", field="kind")
     return kind
 
 

@@ -3,71 +3,75 @@
 from apps.timeline.event_kinds import register_event_kind
 
 SERVICE_CREATED = register_event_kind("service.created", "{actor} added the service {service}.")
-SERVICE_CHANGED = register_event_kind("service.changed", "{actor} changed what is said of {service}: {changes}.")
+SERVICE_CHANGED = register_event_kind("service.changed", "{actor} updated the service {service}: {changes}.")
 ENVIRONMENT_RESERVED = register_event_kind(
-    "environment.taken", "{actor} uses {environment} of {service} until {until}: {reason}"
+    "environment.taken", "{actor} reserved {service} {environment} until {until}: {reason}"
 )
 RESERVATION_RELEASED = register_event_kind(
-    "environment.given_back", "{actor} gave {environment} of {service} back: it is free."
+    "environment.given_back", "{actor} released the reservation on {service} {environment}."
 )
 RESERVATION_REQUESTED = register_event_kind(
-    "environment.requested", "{actor} asks {name} for {environment} of {service}: {reason}"
+    "environment.requested", "{actor} requested {service} {environment} from {name}: {reason}"
 )
 WINDOW_PLANNED = register_event_kind(
     "release_window.planned",
-    "{actor} planned the release window {window} of {service} {environment}, from {since} until {until}.",
+    "{actor} scheduled the release window {window} for {service} {environment} from {since} to {until}.",
 )
 WINDOW_CANCELLED = register_event_kind(
-    "release_window.cancelled", "{actor} cancelled the release window {window} of {service} {environment}."
+    "release_window.cancelled", "{actor} cancelled the release window {window} for {service} {environment}."
 )
-ENVIRONMENT_CREATED = register_event_kind("environment.created", "{actor} added {environment} to {service}.")
-ENVIRONMENT_CHANGED = register_event_kind(
-    "environment.changed", "{actor} changed {environment} of {service}: {changes}."
+ENVIRONMENT_CREATED = register_event_kind(
+    "environment.created", "{actor} added the {environment} environment to {service}."
 )
+ENVIRONMENT_CHANGED = register_event_kind("environment.changed", "{actor} updated {service} {environment}: {changes}.")
 DEPLOYMENT_REGISTERED = register_event_kind(
     "deployment.registered", "{actor} registered {version} of {service} in {environment}{live}."
 )
-MARKED_GOOD = register_event_kind("deployment.marked_good", "{actor} marked {version} of {service} as good: {reason}")
+MARKED_GOOD = register_event_kind(
+    "deployment.marked_good", "{actor} marked {version} of {service} as known good: {reason}"
+)
 MARKED_UNFIT = register_event_kind(
-    "deployment.marked_unfit", "{actor} marked {version} of {service} as unfit to go back to: {reason}"
+    "deployment.marked_unfit", "{actor} marked {version} of {service} as known bad: {reason}"
 )
 WENT_LIVE = register_event_kind(
-    "deployment.went_live", "{version} is live in {service} {environment}; before it was {previous}."
+    "deployment.went_live", "{version} is live in {service} {environment} (previously {previous})."
 )
 OBSERVED_LIVE = register_event_kind(
     "deployment.seen_live",
-    "{version} is live in {service} {environment}, says {witness}; before it was {previous}. No rollback did it.",
+    "{version} is live in {service} {environment} according to {witness} (previously {previous}). The change "
+    "was not made by a rollback.",
 )
 LIVE_AFTER_RUN = register_event_kind(
     "deployment.served_after_run",
-    "{version} is live in {service} {environment}, says {witness}; before it was {previous}. "
-    "{rollback} may have done it.",
+    "{version} is live in {service} {environment} according to {witness} (previously {previous}). The change "
+    "may have been made by {rollback}.",
 )
 ROLLOUT_STALLED = register_event_kind(
     "deployment.rollout_stalled", "The rollout of {version} to {service} {environment} is stuck. {reason}"
 )
 RELEASES_GATED = register_event_kind(
     "environment.held",
-    "{service} {environment} was rolled back to {version}: the gate lets another release out only when others approve.",
+    "{service} {environment} was rolled back to {version}. The deploy gate now requires approval for other releases.",
 )
 PINNED = register_event_kind(
     "environment.pinned",
-    "New releases of {service} {environment} are blocked: it stays on {version} until somebody rolls forward.",
+    "Releases to {service} {environment} are blocked. {version} stays live until someone rolls forward.",
 )
-UNPINNED = register_event_kind("environment.unpinned", "New releases of {service} {environment} go live again.")
+UNPINNED = register_event_kind("environment.unpinned", "Releases to {service} {environment} are no longer blocked.")
 REDEPLOYMENT_REQUESTED = register_event_kind(
     "deployment.redeployment_asked",
-    "{actor} asked to deploy {version} to {service} {environment} after the rollback. Root cause: {root_cause}",
+    "{actor} requested a redeployment of {version} to {service} {environment} after the rollback. Root "
+    "cause: {root_cause}",
 )
 REDEPLOYMENT_ALLOWED = register_event_kind(
-    "deployment.redeployment_allowed", "{version} may be deployed to {service} {environment} again, as others approved."
+    "deployment.redeployment_allowed", "Redeployment of {version} to {service} {environment} was approved."
 )
 PRODUCTION_ACCOUNT_RELEASED = register_event_kind(
     "production.released",
-    "{actor} released what “{connection}” acts on: it is no longer production.",
+    "{actor} removed production status from the resources of “{connection}”.",
 )
-FREEZE_CREATED = register_event_kind("freeze.made", "{actor} froze {stops} of {scope}: {reason}")
+FREEZE_CREATED = register_event_kind("freeze.made", "{actor} froze {stops} for {scope}: {reason}")
 FREEZE_LIFT_REQUESTED = register_event_kind(
-    "freeze.lifting_asked", "{actor} asked to lift the freeze of {stops} of {scope}: {reason}"
+    "freeze.lifting_asked", "{actor} requested to lift the freeze on {stops} for {scope}: {reason}"
 )
-FREEZE_LIFTED = register_event_kind("freeze.lifted", "{stops} of {scope} are no longer frozen; {actor} approved.")
+FREEZE_LIFTED = register_event_kind("freeze.lifted", "{stops} for {scope} are no longer frozen. Approved by {actor}.")

@@ -80,7 +80,7 @@ def create_service(
         rto_minutes=validation.clean_rto_minutes(rto_minutes),
         audience=validation.clean_text(audience, "audience", limit=200, required=False),
     )
-    _insert_unique(service, f"There is already a service called “{service.slug}”.")
+    _insert_unique(service, f"A service with the slug “{service.slug}” already exists.")
     record_event(events.SERVICE_CREATED, service, by=by, service=service.name)
     return service
 
@@ -113,7 +113,7 @@ def create_environment(
     role_connections = [
         (validation.validate_role(role, connection), connection) for role, connection in (connections or {}).items()
     ]
-    _insert_unique(environment, f"{service.name} already has an environment called “{environment.name}”.")
+    _insert_unique(environment, f"{service.name} already has an environment named “{environment.name}”.")
     EnvironmentConnection.objects.bulk_create(
         EnvironmentConnection(
             organisation_id=service.organisation_id, environment=environment, role=role, connection=connection
@@ -142,12 +142,10 @@ def change_environment(
     Changing the kind away from production needs a second person's approval; `controls` reports whether it is pending.
     Approved plans keep the connections that they named. Raises ForbiddenError or InvalidInputError.
     """
-    open_requests = (
-        _lock_open_requests(environment) if kind is not None else []
-    )  # lock order: voters lock requests first
-    lock_organisation(
-        environment.organisation_id
-    )  # before the environment: a concurrent freeze covers current connections
+    # Lock order: approval requests first, as voters do. Then the organisation before the environment, so that a
+    # concurrent freeze covers the current connections.
+    open_requests = _lock_open_requests(environment) if kind is not None else []
+    lock_organisation(environment.organisation_id)
     environment = lock_environment(environment)
     permissions.may_manage_services(by).raise_if_denied()
     changes, old_kind = [], environment.kind
@@ -158,10 +156,10 @@ def change_environment(
         changes.append(_set_kind_and_void_requests(environment, new_kind, open_requests, by))
     if public_url is not None and (url := validation.clean_public_url(public_url)) != environment.public_url:
         environment.public_url = url
-        changes.append(f"public address {url or 'none'}")
+        changes.append(f"public URL {url or 'removed'}")
     if serving is not None and (version_endpoint := validation.clean_version_endpoint(serving)) != environment.serving:
         environment.serving = version_endpoint
-        changes.append("where it tells its version")
+        changes.append("version endpoint")
     record_production_accounts(environment)
     kind_changed = environment.kind == new_kind and new_kind != old_kind
     if role_changes := _set_roles(environment, connections or {}):
@@ -229,7 +227,7 @@ def register_deployment(
     if not is_live and not host_reports_live and should_assume_live(environment, deploy_time):
         set_live(environment, deployment, since=deploy_time, source=SOURCE_REGISTRATION)
         is_live = True
-    live_note = ", where it is live" if is_live else "" if host_reports_live else format_not_live_reason(environment)
+    live_note = " (now live)" if is_live else "" if host_reports_live else format_not_live_reason(environment)
     record_event(
         events.DEPLOYMENT_REGISTERED,
         deployment,
@@ -257,11 +255,12 @@ def _upsert_deployment(environment: Environment, reference: str, fields: Mapping
     is_redeployment = environment.live_id != existing.pk and fields["deployed_at"] > existing.deployed_at
     if not existing.found and not is_redeployment:
         raise ApplicationError(
-            f"The deployment {reference} is registered in {environment} already. Nothing was changed.",
+            f"Deployment {reference} is already registered in {environment}. Nothing was changed.",
             code="already_there",
         )
-    for name, value in fields.items() if existing.found else ():
-        setattr(existing, name, value)
+    if existing.found:  # discovered by polling, so the registration supplies its details
+        for name, value in fields.items():
+            setattr(existing, name, value)
     existing.found, existing.environment = False, environment
     existing.save()
     return existing
@@ -310,17 +309,20 @@ def apply_approved_kind_change(by: Person, payload: Mapping[str, Any]) -> None:
 def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
     """Describe a change to a non-production kind, which may need approval because it weakens the rules."""
     payload = {"environment": str(environment.pk), "kind": kind}
-    title = f"Make {environment} {kind} instead of {environment.kind}"
+    title = f"Change {environment} from {environment.kind} to {kind}"
     return SensitiveChange(KIND_CHANGE_CONTROL, environment, title, payload, frozenset({APPROVE, APPROVE_RESTORES}))
 
 
 def _set_kind_and_void_requests(
     environment: Environment, kind: str, open_requests: Sequence[Question], by: Actor
 ) -> str:
-    description = f"kind {kind} instead of {environment.kind}"
+    """Set the kind without saving, void the open approval requests and return a description of the change."""
+    description = f"kind changed from {environment.kind} to {kind}"
     environment.kind = kind
     for approval_request in open_requests:
-        approval_requests.void(approval_request, by=by, reason=f"{environment} is {kind} now; submit it again")
+        approval_requests.void(
+            approval_request, by=by, reason=f"{environment} is now a {kind} environment; submit the request again"
+        )
     return description
 
 
@@ -339,7 +341,7 @@ def _set_roles(environment: Environment, connections: Mapping[str, Connection | 
         if connection is None:
             if existing:
                 existing.delete()
-                changes.append(f"no {role} connection")
+                changes.append(f"{role} connection removed")
             continue
         validation.validate_role(role, connection)
         if existing is None or existing.connection_id != connection.pk:
@@ -348,7 +350,7 @@ def _set_roles(environment: Environment, connections: Mapping[str, Connection | 
                 role=role,
                 defaults={"connection": connection, "organisation_id": environment.organisation_id},
             )
-            changes.append(f"{role} connection “{connection.name}”")
+            changes.append(f"{role} connection set to “{connection.name}”")
     return changes
 
 

@@ -29,15 +29,16 @@ def resolve_scope(
     """Resolve an optional service and environment. Raises InvalidInputError (unknown_reference)."""
     if not service:
         if environment:
-            raise InvalidInputError("Name the service of the environment too.", field="service")
+            raise InvalidInputError("A service is required when an environment is specified.", field="service")
         return None, None
     resolved_service = resolve_service(request, service)
     return resolved_service, resolve_environment(request, resolved_service, environment) if environment else None
 
 
 def _match_id_or_field(field: str, reference: str) -> Q:
+    """Return a filter on the primary key if `reference` is a UUID, otherwise on `field`."""
     if not reference.isprintable():
-        return Q(pk=None)
+        return Q(pk=None)  # matches nothing
     try:
         return Q(pk=UUID(reference))
     except ValueError:

@@ -160,7 +160,8 @@ class Environment(OrganisationRow):
     @property
     def stuck_upgrade(self) -> Deployment | None:
         """The stuck release, if an older one still serves in its place. A stuck rollback does not count."""
-        stuck, live = self.stuck_release, self.live if self.stuck_reason else None
+        stuck = self.stuck_release
+        live = self.live if self.stuck_reason else None
         return stuck if stuck and live and stuck != live and stuck.deployed_at >= live.deployed_at else None
 
     def rollback_source(self, target: Deployment | None = None) -> Deployment | None:
@@ -360,7 +361,7 @@ class Freeze(OrganisationRow):
         ]
 
     def __str__(self) -> str:
-        return f"No {self.stops}: {self.reason}"
+        return f"{self.stops.capitalize()} frozen: {self.reason}"
 
     def covers(self, environment: Environment) -> bool:
         """Return True if the scope includes the environment. Mirrors `FreezeQuerySet.covering`."""

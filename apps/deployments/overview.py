@@ -56,7 +56,7 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
     queryset = (
         environments.defer(None)
         .select_related("service", "live", "desired")
-        .annotate(way_back_id=_build_rollback_target_subquery())
+        .annotate(rollback_target_id=_build_rollback_target_subquery())
         .prefetch_related(
             "connections__connection",
             Prefetch("pins", Pin.objects.filter(lifted_at=None).select_related("deployment"), "open_pins"),
@@ -64,9 +64,9 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
     )
     loaded = list(queryset)
     targets_by_id = Deployment.objects.in_bulk(
-        {environment.way_back_id for environment in loaded if environment.way_back_id}
+        {environment.rollback_target_id for environment in loaded if environment.rollback_target_id}
     )
-    return [_build_summary(environment, targets_by_id.get(environment.way_back_id)) for environment in loaded]
+    return [_build_summary(environment, targets_by_id.get(environment.rollback_target_id)) for environment in loaded]
 
 
 def _build_rollback_target_subquery() -> Coalesce:
@@ -84,6 +84,7 @@ def _build_rollback_target_subquery() -> Coalesce:
 
 def _build_summary(environment: Any, rollback_target: Deployment | None) -> ProductionSummary:
     hosting_connections = [link.connection for link in environment.connections.all() if link.role == "hosting"]
+    # A stuck upgrade is rolled back to the release that is still serving, if that is known good.
     if environment.stuck_upgrade and environment.live.good and not environment.live.taken_back_by:
         rollback_target = environment.live
     return ProductionSummary(

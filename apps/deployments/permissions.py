@@ -34,10 +34,10 @@ def get_release_visibility(person: Principal) -> Visibility:
     if internal.unrestricted or registrable.unrestricted:
         return FULL_VISIBILITY
     return Visibility(
-        False,
-        internal.services | registrable.services,
-        internal.environments | registrable.environments,
-        internal.parent_services | registrable.parent_services,
+        unrestricted=False,
+        services=internal.services | registrable.services,
+        environments=internal.environments | registrable.environments,
+        parent_services=internal.parent_services | registrable.parent_services,
     )
 
 
@@ -45,8 +45,8 @@ def may_freeze(person: Actor, scope: str, target: Any = None) -> PermissionResul
     """Check the freeze permission on the target. A global freeze also requires an installation operator."""
     if scope == "all" and not is_installation_operator(person):
         return deny(
-            "Only an operator of this installation can freeze every organisation. "
-            "Freeze your organisation, or use the command line of the installation."
+            "Only an installation operator can freeze all organisations. Freeze your own organisation, or "
+            "use the server's command line."
         )
     return may(person, FREEZE, target)
 

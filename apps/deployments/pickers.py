@@ -108,10 +108,10 @@ def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
 
 def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
-    global_choice = Choice("all", "Every organisation of this installation", instance="all")
+    global_choice = Choice("all", "All organisations in this installation", instance="all")
     return CompositePicker(
         build_scope_picker(person, "").pickers,
-        first=[Choice("organisation", "Everything here", instance="organisation")],
+        first=[Choice("organisation", "Entire organisation", instance="organisation")],
         last=[global_choice] if may_freeze(person, "all") else [],
     )
 

@@ -26,8 +26,8 @@ def register_playbook_lookup(
 ) -> None:
     """Register the playbook callbacks. Called once, from an app's ready().
 
-    `exists(organisation_id, slug)` tests for a playbook. `fitting(environment)` returns the slugs of published rollback
-    playbooks whose connection roles the environment fills.
+    `exists(organisation_id, slug)` tests for a playbook. `list_applicable(environment)` returns the slugs of published
+    rollback playbooks whose connection roles the environment fills.
     """
     _lookups[:] = [PlaybookLookup(exists, list_applicable)]
 
@@ -36,7 +36,7 @@ def validate_playbook_slug(environment: Environment, slug: str) -> str:
     """Return the stripped slug, which may be empty. Raises InvalidInputError if there is no such playbook."""
     slug = slug.strip()
     if slug and _lookups and not _lookups[0].exists(environment.organisation_id, slug):
-        raise InvalidInputError("There is no playbook of that name.", code="unknown_reference", field="playbook")
+        raise InvalidInputError("Playbook not found.", code="unknown_reference", field="playbook")
     return slug
 
 

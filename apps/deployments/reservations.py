@@ -53,19 +53,19 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
     Environment.objects.select_for_update(no_key=True).get(pk=environment.pk)
     permissions.may_register(by, environment).raise_if_denied()
     if environment.is_production:
-        raise InvalidInputError("Production belongs to your customers: nobody can have it alone.", field="environment")
+        raise InvalidInputError("Production environments cannot be reserved.", field="environment")
     now = timezone.now()
     if not now < until <= now + MAX_DURATION:
-        raise InvalidInputError("Say until when: from now on, at most 30 days ahead.", field="until")
+        raise InvalidInputError("Enter an end time within the next 30 days.", field="until")
     reason = validation.clean_text(reason, "reason", limit=200)
     unreleased = Occupancy.objects.filter(environment=environment, released_at=None)
     unreleased.filter(until__lte=now).update(released_at=F("until"))
     reservation = unreleased.select_related("person").first()
     if reservation and reservation.person_id != by.pk:
         raise ApplicationError(
-            f"{environment} is in use by {reservation.person.name} until "
-            f"{_format_local_time(environment, reservation.until)}: {reservation.reason} "
-            "Nothing was changed. Ask them for it.",
+            f"{environment} is reserved by {reservation.person.name} until "
+            f"{_format_local_time(environment, reservation.until)} ({reservation.reason}). Nothing was "
+            "changed. You can request the environment from them.",
             code="in_use",
         )
     reservation = reservation or Occupancy(
@@ -107,7 +107,7 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
     may(by, SEE_INTERNAL, environment).raise_if_denied()
     reservation = get_active_reservation(environment)
     if reservation is None:
-        raise ApplicationError(f"{environment} is free. Nobody was asked.", code="free")
+        raise ApplicationError(f"{environment} is not reserved. No request was sent.", code="free")
     reason = validation.clean_text(reason, "reason", limit=300)
     earlier_requests = Event.objects.filter(
         organisation_id=environment.organisation_id, kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk
@@ -116,7 +116,8 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
         subject_id=str(reservation.pk), occurred_at__gt=timezone.now() - REQUEST_COOLDOWN
     ).exists():
         raise RateLimitError(
-            f"{reservation.person.name} was asked a moment ago.", retry_after=int(REQUEST_COOLDOWN.total_seconds())
+            f"You recently sent {reservation.person.name} a request. Try again in a few minutes.",
+            retry_after=int(REQUEST_COOLDOWN.total_seconds()),
         )
     record_event(
         events.RESERVATION_REQUESTED,

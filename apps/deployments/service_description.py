@@ -45,7 +45,10 @@ def parse_dependency(line: str, services: Mapping[str, Service]) -> DependencySp
     purpose, colon, name = " ".join(tokens).rpartition(": ")
     internal_service = services.get(name.strip().casefold())
     return DependencySpec(
-        purpose.strip() if colon else "", "" if internal_service else name.strip(), internal_service, status_url
+        purpose=purpose.strip() if colon else "",
+        name="" if internal_service else name.strip(),
+        service=internal_service,
+        status_url=status_url,
     )
 
 
@@ -92,19 +95,19 @@ def change_service(
     service.save(update_fields=changed_fields)
     changes = [FIELD_LABELS[field] for field in changed_fields]
     if parts is not None and _set_components(service, validation.clean_string_list(parts, "parts")):
-        changes.append(f"its parts: {', '.join(str(part) for part in list_components(service)) or 'none'}")
+        changes.append(f"components: {', '.join(str(part) for part in list_components(service)) or 'none'}")
     if dependencies is not None and _set_dependencies(service, list(dependencies), by):
-        changes.append("what it depends on")
+        changes.append("dependencies")
     if changes:
         record_event(events.SERVICE_CHANGED, service, by=by, service=service.name, changes="; ".join(changes))
     return service
 
 
 FIELD_LABELS = {
-    "name": "its name",
-    "description": "its description",
-    "rto_minutes": "its time to recover",
-    "audience": "who feels it",
+    "name": "name",
+    "description": "description",
+    "rto_minutes": "RTO",
+    "audience": "affected users",
 }
 
 
@@ -118,7 +121,7 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
     Rows are reused by name, so incidents keep referring to them; omitted ones are retired.
     """
     if len(names) > MAX_ITEMS:
-        raise InvalidInputError(f"A service has at most {MAX_ITEMS} parts here.", field="parts")
+        raise InvalidInputError(f"A service can have at most {MAX_ITEMS} components.", field="parts")
     if [str(part) for part in list_components(service)] == list(names):
         return False
     service.parts.exclude(name__in=names).update(retired=True)
@@ -134,7 +137,7 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
 def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Actor) -> bool:
     """Replace the dependencies that `by` can see, keeping the hidden ones. Return True if they changed."""
     if len(specs) > MAX_ITEMS:
-        raise InvalidInputError(f"A service depends on at most {MAX_ITEMS} things here.", field="dependencies")
+        raise InvalidInputError(f"A service can have at most {MAX_ITEMS} dependencies.", field="dependencies")
     current = list_dependencies(service, by)
     replacements = [_build_dependency(service, spec, position) for position, spec in enumerate(specs, start=1)]
     if [_get_comparison_key(dependency) for dependency in current] == [
@@ -154,7 +157,7 @@ def _build_dependency(service: Service, spec: DependencySpec, position: int) -> 
     if spec.service and spec.service.pk == service.pk:
         raise InvalidInputError(f"{service.name} cannot depend on itself.", field="dependencies")
     if spec.status_url and not _URL_RE.match(spec.status_url):
-        raise InvalidInputError("Where it tells how it does is an address with http or https.", field="dependencies")
+        raise InvalidInputError("The status page URL must start with http:// or https://.", field="dependencies")
     return Dependency(
         organisation_id=service.organisation_id,
         service=service,

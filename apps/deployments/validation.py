@@ -33,11 +33,11 @@ def clean_text(value: str, field: str, *, limit: int, required: bool = True) -> 
     """Return the stripped text. Raises InvalidInputError if it is missing, too long or has control characters."""
     value = value.strip()
     if required and not value:
-        raise InvalidInputError(f"“{field}” is empty.", field=field)
+        raise InvalidInputError(f"“{field}” is required.", field=field)
     if len(value) > limit:
-        raise InvalidInputError(f"“{field}” has more than {limit} characters.", field=field)
+        raise InvalidInputError(f"“{field}” must be at most {limit} characters.", field=field)
     if any(unicodedata.category(character) in ("Cc", "Cs") for character in value if character not in "\n\t"):
-        raise InvalidInputError(f"“{field}” holds a control character, which cannot be stored.", field=field)
+        raise InvalidInputError(f"“{field}” must not contain control characters.", field=field)
     return value
 
 
@@ -45,7 +45,9 @@ def clean_name(value: str, field: str, *, limit: int) -> str:
     """Like `clean_text`, but also rejects bidi controls and invisible characters, which allow spoofing."""
     value = clean_text(value, field, limit=limit)
     if not INVISIBLE_CHARS.isdisjoint(value):
-        raise InvalidInputError(f"“{field}” holds a character that turns or hides text, so it is refused.", field=field)
+        raise InvalidInputError(
+            f"“{field}” must not contain invisible or bidirectional control characters.", field=field
+        )
     return value
 
 
@@ -54,7 +56,7 @@ def clean_slug(value: str, field: str, *, limit: int = 60) -> str:
     value = clean_text(value, field, limit=limit)
     if not _SLUG_RE.match(value) or value in RESERVED_SLUGS:
         raise InvalidInputError(
-            f"“{field}” may hold small letters, digits, “-” and “_”, and begins with a letter or digit.",
+            f"“{field}” must contain only lowercase letters, digits, “-” and “_”, and start with a letter or digit.",
             field=field,
         )
     return value
@@ -63,7 +65,7 @@ def clean_slug(value: str, field: str, *, limit: int = 60) -> str:
 def clean_rto_minutes(value: int) -> int:
     """Return the recovery time objective, from one minute to one week. Raises InvalidInputError."""
     if not 1 <= value <= 10_080:
-        raise InvalidInputError("Give the time to recover in minutes, at most a week.", field="rto_minutes")
+        raise InvalidInputError("The RTO must be between 1 and 10,080 minutes (one week).", field="rto_minutes")
     return value
 
 
@@ -84,34 +86,36 @@ def clean_version_endpoint(endpoint: Mapping[str, Any] | None) -> dict[str, str]
         return {}
     for name, value in endpoint.items():
         if name not in ("path", "header", "json"):
-            raise InvalidInputError(f"“serving” knows path, header and json, not “{name}”.", field=f"serving.{name}")
+            raise InvalidInputError(
+                f"Unknown key “{name}” in “serving”: expected path, header or json.", field=f"serving.{name}"
+            )
         if value is not None and not isinstance(value, str):
-            raise InvalidInputError(f"“serving.{name}” must be a text.", field=f"serving.{name}")
+            raise InvalidInputError(f"“serving.{name}” must be a string.", field=f"serving.{name}")
     path, header, json_path = (
         clean_text(endpoint.get(name) or "", f"serving.{name}", limit=300, required=False)
         for name in ("path", "header", "json")
     )
     if not path.startswith("/"):
-        raise InvalidInputError("“serving.path” must begin with “/”.", field="serving.path")
+        raise InvalidInputError("“serving.path” must start with “/”.", field="serving.path")
     if bool(header) == bool(json_path):
-        raise InvalidInputError(
-            "“serving” needs a header or a place in the JSON, and only one of them.", field="serving"
-        )
+        raise InvalidInputError("“serving” requires either a header or a JSON path, but not both.", field="serving")
     if header and not _HEADER_NAME_RE.match(header):
-        raise InvalidInputError("“serving.header” is not the name of a header.", field="serving.header")
+        raise InvalidInputError("“serving.header” is not a valid header name.", field="serving.header")
     return {"path": path, "header": header} if header else {"path": path, "json": json_path}
 
 
 def validate_role(role: str, connection: Connection) -> str:
     """Return the role if the connection's provider supports it. Raises InvalidInputError."""
     if role not in ROLES:
-        raise InvalidInputError(f"“{role}” is not a role. Roles are {', '.join(ROLES)}.", field=f"connections.{role}")
+        raise InvalidInputError(
+            f"Invalid role “{role}”: expected one of {', '.join(ROLES)}.", field=f"connections.{role}"
+        )
     supported_roles = get_provider(connection.provider).roles
     if supported_roles and role not in supported_roles:
         raise InvalidInputError(
             (
-                f"“{connection.name}” ({connection.provider}) cannot be the {role} connection, "
-                f"only {' or '.join(supported_roles)}."
+                f"“{connection.name}” ({connection.provider}) does not support the {role} role. Supported "
+                f"roles: {', '.join(supported_roles)}."
             ),
             field=f"connections.{role}",
         )
@@ -127,11 +131,11 @@ def clean_timestamp(value: datetime | None, field: str) -> datetime:
     if value is None:
         return now
     if timezone.is_naive(value):
-        raise InvalidInputError(f"“{field}” needs a time zone, for example 2026-08-18T14:02:00Z.", field=field)
+        raise InvalidInputError(f"“{field}” must include a time zone, for example 2026-08-18T14:02:00Z.", field=field)
     if value > now + MAX_CLOCK_SKEW:
-        raise InvalidInputError(f"“{field}” lies in the future.", field=field)
+        raise InvalidInputError(f"“{field}” must not be in the future.", field=field)
     if value.year < 2000:
-        raise InvalidInputError(f"“{field}” lies too far in the past.", field=field)
+        raise InvalidInputError(f"“{field}” is too far in the past.", field=field)
     return min(value, now)
 
 
@@ -155,15 +159,15 @@ def clean_env_changes(values: Sequence[Any]) -> list[Any]:
 
 def _require_max_items(values: Sequence[Any], field: str) -> None:
     if len(values) > MAX_ITEMS:
-        raise InvalidInputError(f"“{field}” has more than {MAX_ITEMS} items.", field=field)
+        raise InvalidInputError(f"“{field}” must have at most {MAX_ITEMS} items.", field=field)
 
 
 def _clean_migration(migration: Mapping[str, Any], field: str) -> dict[str, Any]:
     kind = migration.get("kind")
     if kind not in MIGRATION_KINDS:
-        raise InvalidInputError("A migration is additive or destructive.", field=f"{field}.kind")
+        raise InvalidInputError("The migration kind must be additive or destructive.", field=f"{field}.kind")
     if not isinstance(migration.get("reversible"), bool):
-        raise InvalidInputError("Say whether the migration is reversible: true or false.", field=f"{field}.reversible")
+        raise InvalidInputError("“reversible” must be true or false.", field=f"{field}.reversible")
     return {
         "id": clean_text(str(migration.get("id") or ""), f"{field}.id", limit=200),
         "kind": kind,
@@ -176,9 +180,9 @@ def _clean_env_change(change: Any, field: str) -> Any:
     if isinstance(change, str):
         return clean_text(change, field, limit=200)
     if not isinstance(change, Mapping) or not isinstance(change.get("name"), str):
-        raise InvalidInputError("Give the name of the variable, or an object with a name.", field=field)
+        raise InvalidInputError("Expected a variable name, or an object with a “name” field.", field=field)
     if "value" in change:
-        raise InvalidInputError("Values of variables are not kept here: leave out “value”.", field=f"{field}.value")
+        raise InvalidInputError("Variable values are not stored. Remove “value”.", field=f"{field}.value")
     return {
         clean_text(str(key), field, limit=60): clean_text(str(detail), field, limit=300, required=False)
         for key, detail in change.items()

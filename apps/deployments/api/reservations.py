@@ -48,10 +48,10 @@ class Windows(rest_api.Listing):
     """Filters for the release window list."""
 
     service: str | None = None
-    environment: str | None = Field(None, description="Name the service too.")
+    environment: str | None = Field(None, description="Requires `service`.")
 
 
-@router.put("/services/{slug}/environments/{name}/occupancy", response=dict, summary="Use an environment for a while")
+@router.put("/services/{slug}/environments/{name}/occupancy", response=dict, summary="Reserve an environment")
 def take_environment(request: Request, slug: str, name: str, body: NewOccupancy) -> dict[str, Any]:
     """Returns 409 `in_use`, naming the holder, if it is already reserved. Production cannot be reserved."""
     rest_api.require_scope(request, rest_api.WRITE)
@@ -61,7 +61,7 @@ def take_environment(request: Request, slug: str, name: str, body: NewOccupancy)
     )
 
 
-@router.get("/occupancies", response=dict, summary="Who uses which environment now")
+@router.get("/occupancies", response=dict, summary="List active reservations")
 def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Sorted by end time."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -74,7 +74,7 @@ def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict
     return rest_api.paginate_list(request, active_reservations, render=_serialize_reservation)
 
 
-@router.delete("/occupancies/{id}", response={204: None}, summary="Give an environment back")
+@router.delete("/occupancies/{id}", response={204: None}, summary="Release a reservation")
 def give_environment_back(request: Request, id: str) -> Status:
     """Only the holder or an administrator can release a reservation."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
@@ -85,7 +85,7 @@ def give_environment_back(request: Request, id: str) -> Status:
 @router.post(
     "/services/{slug}/environments/{name}/wishes",
     response={201: dict},
-    summary="Ask the person who uses an environment for it",
+    summary="Request a reserved environment",
 )
 @rest_api.idempotent
 def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> Status:
@@ -100,7 +100,7 @@ def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> S
     )
 
 
-@router.get("/release-windows", response=dict, summary="When releases go out, and what went out")
+@router.get("/release-windows", response=dict, summary="List release windows")
 def list_windows(request: Request, listing: Query[Windows]) -> dict[str, Any]:
     """Newest first, excluding cancelled windows."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -116,7 +116,7 @@ def list_windows(request: Request, listing: Query[Windows]) -> dict[str, Any]:
     )
 
 
-@router.post("/release-windows", response={201: dict}, summary="Plan a release window")
+@router.post("/release-windows", response={201: dict}, summary="Schedule a release window")
 @rest_api.idempotent
 def create_window(request: Request, body: NewWindow) -> Status:
     """Returns 409 `overlaps` if another window is scheduled for that time."""
@@ -154,8 +154,8 @@ def _serialize_reservation(reservation: Occupancy) -> dict[str, Any]:
     }
 
 
-def _serialize_window(contents: WindowSummary) -> dict[str, Any]:
-    window = contents.window
+def _serialize_window(summary: WindowSummary) -> dict[str, Any]:
+    window = summary.window
     return {
         "id": str(window.pk),
         "service": window.environment.service.slug,
@@ -164,8 +164,8 @@ def _serialize_window(contents: WindowSummary) -> dict[str, Any]:
         "starts_at": window.starts_at,
         "ends_at": window.ends_at,
         "deployments": [
-            {"id": str(deployment.pk), "version": deployment.version} for deployment in contents.deployments
+            {"id": str(deployment.pk), "version": deployment.version} for deployment in summary.deployments
         ],
-        "flags": contents.flags,
-        "migrations": contents.migrations,
+        "flags": summary.flags,
+        "migrations": summary.migrations,
     }

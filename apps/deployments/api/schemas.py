@@ -17,12 +17,16 @@ class LiveAnswer(Schema):
     version: str
     since: datetime | None
     witness: str = Field(
-        "", description="Who says so: the host, the public address, the last rollback, a registration."
+        "",
+        description="Source of this information: the hosting provider, the public URL, the last rollback or a "
+        "registration.",
     )
-    seen_at: datetime | None = Field(None, description="When they last did.")
-    is_current: bool = Field(False, description="Whether somebody saw it within the last minute.")
-    percent: float | None = Field(None, description="Its share while it gets only a part of the visitors.")
-    doubts: list[str] = Field(default_factory=list, description="What speaks against it, or why nobody can tell.")
+    seen_at: datetime | None = Field(None, description="When the source last confirmed the release.")
+    is_current: bool = Field(False, description="Whether the release was confirmed within the last minute.")
+    percent: float | None = Field(None, description="Percentage of traffic, if the release serves only part of it.")
+    doubts: list[str] = Field(
+        default_factory=list, description="Conflicting reports, or reasons why the live release cannot be confirmed."
+    )
 
 
 class PinAnswer(Schema):
@@ -43,11 +47,15 @@ class EnvironmentAnswer(Schema):
     serving: dict[str, str]
     connections: dict[str, str]
     live: LiveAnswer | None
-    pinned: PinAnswer | None = Field(description="Set while the host holds new releases back: they do not go live.")
-    held: PinAnswer | None = Field(None, description="Set while the gate lets no other release out after a rollback.")
+    pinned: PinAnswer | None = Field(
+        description="Set while auto-promotion is off at the hosting provider, so new releases do not go live."
+    )
+    held: PinAnswer | None = Field(
+        None, description="Set while the deploy gate blocks other releases after a rollback."
+    )
     rollbacks_frozen: bool
     frozen_connections: list[str] = Field(
-        description="Its connections that act on what is frozen elsewhere: nothing is changed through them."
+        description="Connections that are blocked because they share a provider account with a frozen environment."
     )
     html_url: str
 

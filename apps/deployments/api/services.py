@@ -21,10 +21,10 @@ router = Router(tags=["deployments"])
 class NewDependency(rest_api.Body):
     """A dependency: the slug of a service in the portal, or the name of an external one."""
 
-    purpose: str = Field("", description="What for: database, mail …")
+    purpose: str = Field("", description="Purpose of the dependency, such as database or email.")
     name: str = ""
     service: str | None = None
-    status_url: str = Field("", description="Where it tells how it does.")
+    status_url: str = Field("", description="URL of the dependency's status page.")
 
 
 class ServiceChange(rest_api.Body):
@@ -34,11 +34,11 @@ class ServiceChange(rest_api.Body):
     description: str | None = None
     rto_minutes: rest_api.Minutes | None = None
     audience: str | None = None
-    parts: list[str] | None = Field(None, description="Under the names people know them by.")
+    parts: list[str] | None = Field(None, description="User-facing component names.")
     dependencies: list[NewDependency] | None = None
 
 
-@router.get("/services/{slug}", response=ServiceAnswer, summary="One service")
+@router.get("/services/{slug}", response=ServiceAnswer, summary="Get a service")
 def get_service(request: Request, slug: str) -> dict[str, Any]:
     """Includes the service's environments. As on its page, live releases require internal visibility."""
     service = rest_api.get_or_404(Service, request, slug=slug)
@@ -48,7 +48,7 @@ def get_service(request: Request, slug: str) -> dict[str, Any]:
     return serialize_service(loaded_service, permissions.get_release_visibility(request.actor))
 
 
-@router.patch("/services/{slug}", response=ServiceAnswer, summary="Change what is said of a service")
+@router.patch("/services/{slug}", response=ServiceAnswer, summary="Update a service")
 def change_service(request: Request, slug: str, body: ServiceChange) -> dict[str, Any]:
     """Requires the `admin` scope. A removed component stays attached to the incidents that it was marked in."""
     rest_api.require_scope(request, rest_api.ADMIN)

@@ -15,9 +15,10 @@ from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Environment, Freeze
 from apps.deployments.permissions import is_installation_operator
 
-GLOBAL_LIFT_MESSAGE = "Lifting it lifts the stop of every organisation of this installation."
+GLOBAL_LIFT_MESSAGE = "The freeze will be lifted for all organisations in this installation."
 LOCAL_LIFT_MESSAGE = (
-    "Lifting it lifts the stop of this organisation. Every other one stays stopped until it has looked itself."
+    "The freeze will be lifted for this organisation only. Other organisations stay frozen until they lift "
+    "it themselves."
 )
 
 
@@ -81,7 +82,7 @@ def list_resuming_work(
 def describe_lift_effects(freeze: Freeze) -> str:
     """Describe what would happen if the freeze were lifted now. Runs a constant number of queries."""
     if freeze.stops != "rollbacks":
-        return "The deploy gate lets pipelines pass again."
+        return "The freeze will no longer block the deploy gate."
     all_blocked = list_blockable_work(freeze.organisation_id)
     active_freezes = attach_shared_connections(
         list(Freeze.objects.active().filter(organisation_id=freeze.organisation_id))
@@ -89,8 +90,8 @@ def describe_lift_effects(freeze: Freeze) -> str:
     freeze = next((candidate for candidate in active_freezes if candidate.pk == freeze.pk), freeze)
     resuming = [work.title for work in list_resuming_work(freeze, all_blocked, active_freezes)]
     not_resuming = [work.title for work in filter_blocked_by(freeze, all_blocked) if work.title not in resuming]
-    sentences = [f"Continues at once: {'; '.join(resuming)}." if resuming else "No run is waiting."]
-    sentences += [f"Does not continue: {'; '.join(not_resuming)}."] if not_resuming else []
+    sentences = [f"Resumes immediately: {'; '.join(resuming)}." if resuming else "No runs will resume automatically."]
+    sentences += [f"Does not resume: {'; '.join(not_resuming)}."] if not_resuming else []
     return " ".join(sentences)
 
 
@@ -99,14 +100,14 @@ def list_facts(approval_request: Question) -> list[Fact]:
     freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
     lift_facts = [
-        Fact("Why it was frozen", f"{author_name}: {freeze.reason}"),
-        Fact("Why it can be lifted", approval_request.rule_reason),
+        Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
+        Fact("Reason for lifting", approval_request.rule_reason),
     ]
     if freeze.together:
         lift_facts.append(
             Fact(
-                "Where",
+                "Scope",
                 GLOBAL_LIFT_MESSAGE if is_installation_operator(approval_request.requester) else LOCAL_LIFT_MESSAGE,
             )
         )
-    return [*lift_facts, Fact("When it is lifted", describe_lift_effects(freeze))]
+    return [*lift_facts, Fact("Effect of lifting", describe_lift_effects(freeze))]

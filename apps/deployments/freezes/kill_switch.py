@@ -62,7 +62,7 @@ def format_scope(freeze: Freeze) -> str:
         return str(freeze.environment)
     if freeze.scope == "service":
         return str(freeze.service)
-    return "every service" if freeze.scope == "organisation" else "every organisation"
+    return "all services" if freeze.scope == "organisation" else "all organisations"
 
 
 def _join_global_freezes(organisation_id: UUID) -> None:

@@ -69,13 +69,13 @@ def freeze_all(organisation: Organisation, *, by: Person | System, stops: str, r
 
 def _validate_scope(stops: str, scope: str, service: Service | None, environment: Environment | None) -> None:
     if stops not in FREEZE_TARGETS:
-        raise InvalidInputError("A freeze stops rollbacks or deployments.", field="stops")
+        raise InvalidInputError("Invalid freeze type: expected rollbacks or deployments.", field="stops")
     if scope not in SCOPES:
-        raise InvalidInputError("A scope is environment, service, organisation or all.", field="scope")
+        raise InvalidInputError("Invalid scope: expected environment, service, organisation or all.", field="scope")
     if scope == "environment" and environment is None:
-        raise InvalidInputError("Say which environment.", field="environment")
+        raise InvalidInputError("Select an environment.", field="environment")
     if scope == "service" and service is None:
-        raise InvalidInputError("Say which service.", field="service")
+        raise InvalidInputError("Select a service.", field="service")
 
 
 @transaction.atomic
@@ -90,6 +90,7 @@ def _create_freeze(
     environment: Environment | None = None,
     group_id: UUID | None = None,
 ) -> Freeze:
+    """Save a freeze in one organisation, set the kill switches in its scope and write the audit event."""
     lock_organisation(organisation.pk)
     new_freeze = Freeze(
         organisation=organisation,

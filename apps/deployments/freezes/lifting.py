@@ -49,18 +49,19 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
     freeze = Freeze.objects.select_related("question").get(pk=freeze.pk)  # reload after locking: it may have changed
     _require_active(freeze)
     if freeze.question and freeze.question.state == "open" and freeze.question.expires_at > timezone.now():
-        raise ApplicationError(
-            "Somebody has asked for this already; it waits for a second person.", code="already_asked"
-        )
+        raise ApplicationError("A request to lift this freeze is already awaiting approval.", code="already_asked")
     policy_decision = _get_policy_decision(freeze)
     require_other_approver(
-        freeze.organisation_id, policy_decision.demand, by=by, advice="give a second person a role that may freeze."
+        freeze.organisation_id,
+        policy_decision.demand,
+        by=by,
+        advice="assign a role with the freeze permission to a second user.",
     )
     scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
     freeze.question = approval_requests.request_approval(
         organisation=by.organisation,
         kind=LIFT_KIND,
-        title=f"Allow {freeze.stops} of {scope_label} again",
+        title=f"Lift the freeze on {freeze.stops} for {scope_label}",
         url=reverse("deployments:freezes"),
         subject=freeze,
         requester=by,
@@ -104,7 +105,7 @@ class CommandLineOperator:
     pk = None
 
     def __init__(self, *, requester: Person, approver: Person) -> None:
-        self.name = f"the operator at the command line (for {requester.name}, who names {approver.name})"
+        self.name = f"the command-line operator (requester: {requester.name}, named approver: {approver.name})"
 
 
 @transaction.atomic
@@ -116,10 +117,10 @@ def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: P
     may_vote(approver, approval_request, now=database_now()).raise_if_denied()
     if len(list_open_slots(approval_request)) > 1:
         raise ApplicationError(
-            "More than one person has to approve this. Leave out --second, and let them approve in a browser."
+            "This request needs more than one approval. Omit --second and have the approvers respond in the browser."
         )
     operator = CommandLineOperator(requester=requester, approver=approver)
-    approval_requests.void(approval_request, by=operator, reason="It was lifted on the command line.")
+    approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     lift(freeze, by=operator)
     if freeze.together:
         transaction.on_commit(partial(lift_global_freeze, freeze.together, by=operator))
@@ -155,13 +156,13 @@ def on_lift_approved(approval_request: Question, by: Person | System) -> None:
 
 def _format_local_scope(freeze: Freeze) -> str:
     """Describe the scope that one organisation lifts. For a global freeze, that is only its own services."""
-    return "every service" if freeze.scope == "all" else format_scope(freeze)
+    return "all services" if freeze.scope == "all" else format_scope(freeze)
 
 
 def _require_active(freeze: Freeze) -> None:
     if freeze.lifted_at:
         raise ApplicationError(
-            "This freeze is lifted already. Nothing was changed.", code="already_lifted", state="lifted"
+            "This freeze has already been lifted. Nothing was changed.", code="already_lifted", state="lifted"
         )
 
 
@@ -173,7 +174,9 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
     """
     roles = [role.slug for role in list_roles_with_permission(freeze.organisation_id, FREEZE, freeze)]
     requirement = {"any_of": sorted(roles), "needed": 1}
-    minimum_rule = SubjectPolicy("Two of those who may freeze", requirement, None, LIFT_EXPIRES_MINUTES, floor=True)
+    minimum_rule = SubjectPolicy(
+        "Two users with the freeze permission", requirement, expires_minutes=LIFT_EXPIRES_MINUTES, floor=True
+    )
     lock_rules_shared(freeze.organisation_id)
     return evaluate_situation(
         freeze.organisation_id, Situation(LIFT_KIND, scopes=_list_scopes(freeze), right=FREEZE), minimum_rule
@@ -181,6 +184,7 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
 
 
 def _list_scopes(freeze: Freeze) -> tuple[EnvironmentScope, ...]:
+    """Return the distinct approval rule scopes of all environments that the freeze covers."""
     production_uses = list_production_uses(freeze.organisation_id)
     scopes: dict[EnvironmentScope, None] = {}
     for environment in _list_frozen_environments(freeze):

@@ -34,10 +34,10 @@ class SharedAccountBlock:
     @property
     def reason(self) -> str:
         """A sentence that explains the block."""
-        verb = "used once" if self.frozen_use.is_past else "uses"
+        verb = "previously used by" if self.frozen_use.is_past else "used by"
         return (
-            f"“{self.connection.name}” acts on what {self.frozen_use.environment} {verb}, "
-            f"and {format_scope(self.freeze)} is frozen."
+            f"“{self.connection.name}” targets resources {verb} {self.frozen_use.environment}, and "
+            f"{format_scope(self.freeze)} is frozen."
         )
 
 
@@ -47,10 +47,8 @@ def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
     if not narrow_freezes:
         return []
     organisation_id = narrow_freezes[0].organisation_id
-    uses, queryset = (
-        list_account_uses(organisation_id),
-        Connection.objects.filter(organisation_id=organisation_id).order_by("pk"),
-    )
+    uses = list_account_uses(organisation_id)
+    queryset = Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
     connections = [(connection, get_target_accounts(connection)) for connection in queryset]
     blocks = []
     for freeze in narrow_freezes:

@@ -23,11 +23,11 @@ class FreezeScope:
 
 def add_freeze_arguments(parser: CommandParser) -> None:
     """Add the arguments shared by the freeze and unfreeze commands."""
-    parser.add_argument("--user", required=True, metavar="EMAIL", help="who does it; it is recorded")
-    parser.add_argument("--organisation", metavar="SLUG", help="needed when the person is in several")
-    parser.add_argument("--service", metavar="SLUG", help="only this service")
-    parser.add_argument("--environment", metavar="NAME", help="only this environment of the service")
-    parser.add_argument("--all", action="store_true", help="every organisation of this installation")
+    parser.add_argument("--user", required=True, metavar="EMAIL", help="acting user, recorded in the audit log")
+    parser.add_argument("--organisation", metavar="SLUG", help="required if the user belongs to several organisations")
+    parser.add_argument("--service", metavar="SLUG", help="limit to this service")
+    parser.add_argument("--environment", metavar="NAME", help="limit to this environment (requires --service)")
+    parser.add_argument("--all", action="store_true", help="apply to all organisations in this installation")
     parser.add_argument(
         "--stops", choices=FREEZE_TARGETS, default="rollbacks", help="rollbacks (default) or deployments"
     )
@@ -39,10 +39,10 @@ def get_person_by_email(email: str, organisation_slug: str | None) -> Person:
     matches = Person.objects.filter(email__iexact=email.strip(), active=True).select_related("organisation", "user")
     people = list(matches.filter(organisation__slug=organisation_slug) if organisation_slug else matches)
     if not people:
-        raise CommandError(f"Nobody here has the address {email}. Nothing was changed.")
+        raise CommandError(f"No active user found with the email address {email}. Nothing was changed.")
     if len(people) > 1:
         slugs = ", ".join(person.organisation.slug for person in people)
-        raise CommandError(f"{email} is in several organisations: add --organisation, one of {slugs}.")
+        raise CommandError(f"{email} belongs to several organisations. Specify one with --organisation: {slugs}.")
     return people[0]
 
 
@@ -52,14 +52,14 @@ def resolve_freeze_scope(person: Person, options: dict[str, Any]) -> FreezeScope
         return FreezeScope("all")
     if not options["service"]:
         if options["environment"]:
-            raise CommandError("Name the service of the environment too: --service SLUG.")
+            raise CommandError("--environment requires --service SLUG.")
         return FreezeScope("organisation")
     service = Service.objects.visible_to(person).filter(slug=options["service"]).first()
     if service is None:
-        raise CommandError(f"There is no service {options['service']} in {person.organisation.slug}.")
+        raise CommandError(f"Service {options['service']} not found in {person.organisation.slug}.")
     if not options["environment"]:
         return FreezeScope("service", service)
     environment = service.environments.select_related("service").filter(name=options["environment"]).first()
     if environment is None:
-        raise CommandError(f"There is no environment {options['environment']} of {service.slug}.")
+        raise CommandError(f"Environment {options['environment']} not found in {service.slug}.")
     return FreezeScope("environment", service, environment)

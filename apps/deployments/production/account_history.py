@@ -67,7 +67,7 @@ def release_accounts(connection: Connection, *, by: Person) -> bool:
     """
     permissions.may_manage_services(by).raise_if_denied()
     _require_unused_by_production(connection)
-    title = f"What “{connection.name}” acts on is no longer production"
+    title = f"Remove production status from the resources of “{connection.name}”"
     change = SensitiveChange(
         RELEASE_CHANGE_KIND, connection, title, {"connection": str(connection.pk)}, AFFECTED_PERMISSIONS
     )
@@ -100,7 +100,7 @@ def _require_unused_by_production(connection: Connection) -> None:
     for use in list_account_uses(connection.organisation_id):
         if use.in_production and not use.is_past and any_account_matches(accounts, use.accounts):
             raise ApplicationError(
-                f"{use.environment} acts on it by “{use.connection.name}”, so it is production. Nothing was changed. "
-                "Take that connection from the environment first.",
+                f"{use.environment} still uses these resources through “{use.connection.name}”, so they count "
+                "as production. Nothing was changed. Remove that connection from the environment first.",
                 code="in_use",
             )

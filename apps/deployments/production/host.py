@@ -97,7 +97,7 @@ def fetch_host_report(
         return _get_or_start_fetch(cache_key, connection.provider, access, refresh=refresh).result(within_seconds)
     except TimeoutError:
         return HostReport(
-            provider_name, timezone.now(), problem=f"{provider_name} did not answer within {within_seconds:g} s."
+            provider_name, timezone.now(), problem=f"{provider_name} did not respond within {within_seconds:g}s."
         )
 
 
@@ -138,6 +138,7 @@ def _get_or_start_fetch(
 
 
 def _run_fetch(key: str, slug: str, access: ConnectionConfig, future: Future[HostReport]) -> None:
+    """Query the provider and resolve `future`. The report is cached unless a newer query has started."""
     try:
         report = _query_provider(slug, access)
     except BaseException as error:
@@ -174,9 +175,9 @@ def _query_provider(provider_slug: str, access: ConnectionConfig, *, with_deploy
     return HostReport(
         hosting.name,
         timezone.now(),
-        by_reference,
-        live,
-        pinned,
+        deployments=by_reference,
+        live=live,
+        pinned=pinned,
         is_complete=deployments.is_complete,
         requested_at=requested_at,
     )

@@ -90,8 +90,8 @@ def should_assume_live(environment: Environment, deployed_at: datetime) -> bool:
 def format_not_live_reason(environment: Environment) -> str:
     """Return a clause for the audit event that explains why a new deployment is not live."""
     if pin := get_active_pin(environment):
-        return f"; it does not go live, because new releases are blocked: production stays on {pin.deployment.version}"
-    return f"; {environment.live} stays live, which is newer"
+        return f" (not live: releases are blocked and production remains on {pin.deployment.version})"
+    return f" (not live: {environment.live} is newer)"
 
 
 def set_live(environment: Environment, deployment: Deployment, *, since: datetime, source: str) -> None:
@@ -120,6 +120,7 @@ def mark_rolled_back(previous: Deployment, target: Deployment, *, by: str) -> No
 
 def format_run_label(rollback: Any) -> str:
     """Return the label that identifies a run in a deployment's `taken_back_by`."""
+    # Do not reword: stored labels are matched by prefix in `_clear_rolled_back_marks`.
     return f"{rollback.reference} because of {rollback.incident.reference}"
 
 
@@ -142,6 +143,7 @@ def _clear_rolled_back_marks(environment: Environment, rollback: Any) -> None:
 def _set_pin(
     environment: Environment, deployment: Deployment | None, *, by: Person | System, now: datetime, rollback: Any
 ) -> None:
+    """Replace the active pin with one on `deployment`, or lift it if that is None. Idempotent for the same run."""
     pin = get_active_pin(environment)
     if pin and deployment and rollback and pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk:
         return

@@ -48,12 +48,12 @@ class LiveStatus:
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
     """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
     now, host_report, live = now or timezone.now(), environment.host_says, environment.live
-    host_name = str(host_report.get("host") or "The host")
+    host_name = str(host_report.get("host") or "Hosting provider")
     source_labels = {
         SOURCE_HOST: host_name,
-        SOURCE_PUBLIC_URL: "the public address",
+        SOURCE_PUBLIC_URL: "the public URL",
         SOURCE_RUN: "the last rollback",
-        SOURCE_REGISTRATION: "its registration",
+        SOURCE_REGISTRATION: "the deployment registration",
     }
     seen_at = environment.live_seen_at
     shares = host_report.get("shares") or {}
@@ -72,14 +72,15 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
 
 
 def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
+    """Return warnings if the hosting provider's report is missing or unclear, or the public URL contradicts it."""
     host_report, live = environment.host_says, environment.live
     warnings = []
     if host_report.get("problem"):
-        warnings.append(f"{host_name} could not be asked: {host_report['problem']}")
+        warnings.append(f"Could not query {host_name}: {host_report['problem']}")
     elif host_report and not host_report.get("live") and len(set((host_report.get("addresses") or {}).values())) > 1:
-        warnings.append(f"At {host_name} the public addresses lead to different releases.")
+        warnings.append(f"{host_name} reports different releases on different domains.")
     elif host_report and not host_report.get("live"):
-        warnings.append(f"{host_name} does not say what is live.")
+        warnings.append(f"{host_name} did not report a live release.")
     url_report = environment.address_says
     reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
     has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
@@ -90,5 +91,5 @@ def _list_warnings(environment: Environment, host_name: str, now: datetime) -> l
         and is_recent(reported_at, now, MAX_CURRENT_AGE)
         and not matches_version(live, url_report["version"])
     ):
-        warnings.append(f"The public address answers with {url_report['version']}, not with {live.version}.")
+        warnings.append(f"The public URL is serving {url_report['version']} instead of {live.version}.")
     return warnings

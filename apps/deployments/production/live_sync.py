@@ -135,11 +135,12 @@ def _record_undone_rollout(environment: Environment, live: Deployment, host: str
     if run and (run.previous_id, run.target_id) == (desired.pk, live.pk):
         return record_went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
     if run is None and environment.stuck_upgrade:
-        mark_rolled_back(desired, live, by=f"somebody at {host}")
+        mark_rolled_back(desired, live, by=f"someone in {host}")
     return environment
 
 
 def _cause_of(environment: Environment, deployment: Deployment) -> ReleaseCause:
+    """Return the first cause that a registered resolver finds for this release, or an empty cause."""
     return next(
         (cause for resolver in _cause_resolvers if (cause := resolver(environment, deployment)) != ReleaseCause()),
         ReleaseCause(),
@@ -147,6 +148,7 @@ def _cause_of(environment: Environment, deployment: Deployment) -> ReleaseCause:
 
 
 def _is_seen_in_future(environment: Environment) -> bool:
+    """Return True if the last observation is dated in the future, which indicates clock skew."""
     return environment.live_seen_at is not None and environment.live_seen_at > timezone.now() + MAX_CLOCK_SKEW
 
 
@@ -234,6 +236,7 @@ def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
 
 
 def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
+    """Update the last-seen time for unchanged public URL reports in one statement, skipping locked rows."""
     with connection.cursor() as cursor:
         cursor.execute(
             """WITH told AS (SELECT * FROM unnest(%s::uuid[], %s::text[], %s::timestamptz[], %s::text[])
@@ -256,25 +259,25 @@ def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
 
 @transaction.atomic
 def _store_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
+    """Store the reported version. Without a hosting provider, a repeated report also sets the live release."""
     previous_report = environment.address_says
     locked_env = lock_environment(environment)
     locked_env.address_says = {"version": version, "at": observed_at.isoformat()}
     locked_env.save(update_fields=["address_says"])
-    if (
-        get_hosting_connection(locked_env) or not version or previous_report.get("version") != version
-    ):  # require two sightings, to rule out one stray server
+    # Require two sightings, to rule out one stray server.
+    if get_hosting_connection(locked_env) or not version or previous_report.get("version") != version:
         return
     version_filter = Q(version=version) | Q(reference=version)
     if len(version) >= SHORT_COMMIT_LENGTH:
         version_filter |= Q(commit__startswith=version)
     matches = list(locked_env.deployments.filter(version_filter)[:2])
     matches = matches or list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
-    if len(matches) < 2:
+    if len(matches) < 2:  # an ambiguous version identifies no release
         _apply_live_release(
             locked_env,
             matches[0] if matches else get_or_create_release(locked_env, version, None, observed_at),
             SOURCE_PUBLIC_URL,
-            "the public address",
+            "the public URL",
             observed_at,
         )
 
@@ -351,7 +354,7 @@ def _apply_live_release(
     if builder and builder.kind == "rollback" and previous and previous.pk == builder.previous_id:
         mark_rolled_back(previous, deployment, by=format_run_label(builder))
     elif run is None and not (desired and desired == previous):  # a release that lost its traffic is not yet undone
-        actor_label = f"somebody at {source_name}" if by == SOURCE_HOST else "somebody"
+        actor_label = f"someone in {source_name}" if by == SOURCE_HOST else "someone"
         _apply_external_change(
             environment, deployment, actor_label, went_back=rolled_back or deployment.served_at is not None
         )

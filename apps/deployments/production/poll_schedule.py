@@ -55,7 +55,7 @@ def save_each(reports: Sequence[tuple[Environment, T]], save: Callable[[Environm
         try:
             save(environment, report)
         except DatabaseError as error:
-            log_database_error(logger, error, f"Saving the host's state of {environment}")
+            log_database_error(logger, error, f"Saving the hosting provider's report for {environment}")
 
 
 @transaction.atomic

@@ -9,7 +9,7 @@ from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
 from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
 
-COUNTS_AS_PRODUCTION_MESSAGE = "What is done through it counts as done in production."
+COUNTS_AS_PRODUCTION_MESSAGE = "Changes made through this connection count as production changes."
 
 
 def get_warnings(organisation_id: Any) -> dict[Any, list[str]]:
@@ -30,11 +30,12 @@ def get_warnings(organisation_id: Any) -> dict[Any, list[str]]:
 
 
 def _describe_overlap(connection: Connection, accounts: tuple[Account, ...], shared_use: AccountUse) -> str:
+    """Describe how a connection shares an account with production: currently, formerly or possibly."""
     if shared_use.connection.pk == connection.pk:
-        return "Production used what this leads to, and nobody has released it."
+        return "Production previously used this connection's resources, and they still have production status."
     quoted_name = f"“{shared_use.connection.name}”"
     if shared_use.is_past:
-        return f"Leads to the same account or project as {quoted_name} did when production used it."
+        return f"Targets the same account or project that production previously used through {quoted_name}."
     if all(
         _is_uncertain_match(account, production_account)
         for account in accounts
@@ -42,11 +43,10 @@ def _describe_overlap(connection: Connection, accounts: tuple[Account, ...], sha
         if account.is_same(production_account)
     ):
         return (
-            f"May lead to the same account or project as {quoted_name}, used in production: "
-            "one is named by its id, the other "
-            "by its name. Check both, then the portal knows."
+            f"May target the same account or project as the production connection {quoted_name}: one uses an "
+            "ID and the other a name. Check both connections to confirm."
         )
-    return f"Leads to the same account or project as {quoted_name}, used in production."
+    return f"Targets the same account or project as the production connection {quoted_name}."
 
 
 def _is_uncertain_match(account: Account, other_account: Account) -> bool:

@@ -54,7 +54,7 @@ def sync_variables(environment: Environment) -> int:
             _fetch_and_store(host, access, deployment)
             fetched_count += 1
     except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
-        logger.warning("the variables of %s could not be read: %s", environment, error)
+        logger.warning("Could not read the environment variables of %s: %s", environment, error)
     _backfill_env_changes(recent)
     return fetched_count
 

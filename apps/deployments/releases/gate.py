@@ -26,7 +26,7 @@ class GateResult:
 
 
 def evaluate_gate(service: Service, environment: Environment, version: str, commit: str = "") -> GateResult:
-    """Say whether `version` may be deployed, with every reason why not. `commit` is empty if unknown."""
+    """Return whether `version` may be deployed, with every blocking reason. `commit` is empty if unknown."""
     reasons = tuple(
         reason for check in (*CHECKS, *_registered_checks) for reason in check(service, environment, version, commit)
     )
@@ -47,7 +47,7 @@ def check_no_freeze(service: Service, environment: Environment, version: str, co
 
 def _describe_freeze(freeze: Freeze) -> str:
     since = f"{freeze.created_at:%Y-%m-%d %H:%M} UTC"
-    return f"Releases of {format_scope(freeze)} are frozen since {since}: {freeze.reason}"
+    return f"Deployments for {format_scope(freeze)} have been frozen since {since}: {freeze.reason}"
 
 
 def check_redeployment_approved(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
@@ -63,8 +63,8 @@ def check_rollback_plan(service: Service, environment: Environment, version: str
     if has_rollback_playbook(environment, deployment):
         return []
     return [
-        f"There is no plan for taking {version} of {service.name} back: name a published playbook when the "
-        f"deployment is registered, or publish one that fits {environment.name}."
+        f"{version} of {service.name} has no rollback plan. Specify a published playbook when registering the "
+        f"deployment, or publish a playbook that applies to {environment.name}."
     ]
 
 
@@ -79,9 +79,8 @@ def check_migrations_reversible(service: Service, environment: Environment, vers
         [migration for migration in deployment.migrations if _is_irreversible(migration)] if deployment else []
     )
     return [
-        f"The migration {migration['id']} of {version} cannot be undone. "
-        "Register the release again and say under “down” how "
-        "it is compensated."
+        f"Migration {migration['id']} in {version} is irreversible. Register the release again with "
+        "compensating steps in “down”."
         for migration in irreversible
     ]
 

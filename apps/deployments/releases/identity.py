@@ -26,7 +26,7 @@ def is_sha_of(version: str, commit: str) -> bool:
 
 
 def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bool:
-    """Return whether the label stands for more than one commit in this environment, counting `commit`."""
+    """Return whether the label refers to more than one commit in this environment, counting `commit`."""
     releases = environment.deployments.filter(version__in=list_spellings(version))
     registered_commits = set(releases.values_list("commit", flat=True))
     known_commits = (registered_commits | {commit}) - {""}

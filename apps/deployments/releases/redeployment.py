@@ -53,13 +53,13 @@ def request_redeployment(
     pin = _lock_blocking_pin(environment, content["version"])
     policy_decision = _evaluate_policy(environment)
     require_other_approver(
-        environment.organisation_id, policy_decision.demand, by=by, advice="give a second person a role that approves."
+        environment.organisation_id, policy_decision.demand, by=by, advice="assign an approver role to a second user."
     )
     content["pin"] = str(pin.pk)
     approval_request = approval_requests.request_approval(
         organisation=by.organisation,
         kind=APPROVAL_KIND,
-        title=f"Deploy {content['version']} to {environment} after the rollback",
+        title=f"Redeploy {content['version']} to {environment} after the rollback",
         url=reverse("deployments:redeployments", args=[environment.service.slug, environment.name]),
         subject=pin,
         requester=by,
@@ -110,20 +110,22 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
         return ""
     reason = (
         f"{environment} was rolled back to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
-        f"{version} goes out again only when somebody else has approved its root cause and its added tests"
+        f"Deploying {version} requires another user to approve the root cause and added tests"
     )
     pending_request = next(
         (approval_request for approval_request in version_requests if approval_request.state == "open"), None
     )
     if pending_request:
         until = f"{pending_request.expires_at:%Y-%m-%d %H:%M} UTC"
-        return f"{reason}: {pending_request.requester.name} has asked, and it waits for an answer until {until}."
+        return f"{reason}. The request from {pending_request.requester.name} is pending and expires at {until}."
     if is_ambiguous:
         advice = (
-            f"Request approval for {commit}" if commit else "Send the commit to the gate, and request approval for it"
+            f"Request approval for {commit}"
+            if commit
+            else "Pass the commit to the deploy gate and request approval for that commit"
         )
-        return f"{reason}: {version} refers to more than one release. {advice}."
-    return f"{reason}: nobody has asked yet."
+        return f"{reason}. {version} refers to more than one release. {advice}."
+    return f"{reason}. Approval has not been requested."
 
 
 def get_rolled_back_reason(environment: Environment, version: str, commit: str = "") -> str:
@@ -134,9 +136,8 @@ def get_rolled_back_reason(environment: Environment, version: str, commit: str =
     if rolled_back is None:
         return ""
     return (
-        f"{version} was rolled back by {rolled_back.taken_back_by}. Release the fix as another version, "
-        f"or mark {version} "
-        "as good again with the reason."
+        f"{version} was rolled back by {rolled_back.taken_back_by}. Release the fix as a new version, or mark "
+        f"{version} as known good again with a reason."
     )
 
 
@@ -168,9 +169,9 @@ def list_facts(approval_request: Question) -> list[Fact]:
         Fact("Version", content.get("version", "")),
         Fact("Rolled back to", f"{pin.deployment.version} in {pin.environment}"),
         Fact("Root cause", content.get("root_cause", "")),
-        Fact("What was changed and tested", content.get("evidence", "")),
+        Fact("Changes and tests", content.get("evidence", "")),
         Fact(
-            "If you approve", "The deploy gate lets this version pass. It goes live when somebody rolls forward to it."
+            "Effect of approval", "This version passes the deploy gate. It goes live when someone rolls forward to it."
         ),
     ]
 
@@ -179,7 +180,9 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
     """Lock and return the pin that blocks the version. The row lock serializes concurrent requests."""
     pin = get_active_pin(environment)
     if pin is None or not Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists():
-        raise ApplicationError(f"No rollback holds {environment}, so nothing has to be allowed.", code="not_pinned")
+        raise ApplicationError(
+            f"{environment} is not blocked by a rollback, so no approval is needed.", code="not_pinned"
+        )
     if identity.is_ambiguous(environment, version):
         raise ApplicationError(
             f"{version} refers to more than one release in {environment}. Enter the commit SHA as the version.",
@@ -187,9 +190,11 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
         )
     for approval_request in _list_pin_requests(pin):
         if approval_request.state in {"open", "granted"} and _is_for_version(approval_request, version):
-            status_text = "waits for an answer" if approval_request.state == "open" else "is allowed already"
+            status_text = (
+                "already has a pending approval request" if approval_request.state == "open" else "is already approved"
+            )
             raise ApplicationError(
-                f"{version} {status_text}. Nothing was asked again.",
+                f"{version} {status_text}. No new request was created.",
                 code="already_asked",
                 approval=str(approval_request.pk),
             )
@@ -232,7 +237,7 @@ def _evaluate_policy(environment: Environment) -> PolicyDecision:
     """Return the approval policy decision. At least one other approver for the environment is required."""
     roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
     default_rule = SubjectPolicy(
-        "Somebody else who approves", {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True
+        "Second approver", {"any_of": roles, "needed": 1}, expires_minutes=EXPIRES_MINUTES, floor=True
     )
     return evaluate_policy(
         environment.organisation_id, kind=APPROVAL_KIND, environment=environment, otherwise=default_rule

@@ -59,9 +59,9 @@ def list_windows(environment: Environment, now: datetime | None = None) -> list[
     """Return planned, open and recent windows with their deployments, latest first. Two queries."""
     now = now or timezone.now()
     windows = list(environment.windows.filter(cancelled_at=None).select_related("created_by")[:50])
-    listed_windows = [window for window in windows if window.ends_at > now] + [
-        window for window in windows if window.ends_at <= now
-    ][:MAX_PAST_WINDOWS]
+    unfinished = [window for window in windows if window.ends_at > now]
+    past = [window for window in windows if window.ends_at <= now]
+    listed_windows = unfinished + past[:MAX_PAST_WINDOWS]
     if not listed_windows:
         return []
     since = min(window.starts_at for window in listed_windows)
@@ -86,14 +86,14 @@ def plan_window(
     Environment.objects.select_for_update(no_key=True).get(pk=environment.pk)
     permissions.may_register(by, environment).raise_if_denied()
     if abs(starts_at - timezone.now()) > MAX_START_OFFSET:
-        raise InvalidInputError("That is more than a year away.", field="starts_at")
+        raise InvalidInputError("The start time must be within one year of today.", field="starts_at")
     if not starts_at < ends_at <= starts_at + MAX_WINDOW_DURATION:
-        raise InvalidInputError("A window ends after it begins, at most a week later.", field="ends_at")
+        raise InvalidInputError(
+            "The end time must be after the start time, and at most one week later.", field="ends_at"
+        )
     overlapping = environment.windows.filter(cancelled_at=None, starts_at__lt=ends_at, ends_at__gt=starts_at).first()
     if overlapping:
-        raise ApplicationError(
-            f"“{overlapping.name}” is planned for that time already. Nothing was changed.", code="overlaps"
-        )
+        raise ApplicationError(f"This window overlaps “{overlapping.name}”. Nothing was changed.", code="overlaps")
     window = ReleaseWindow.objects.create(
         organisation_id=environment.organisation_id,
         environment=environment,

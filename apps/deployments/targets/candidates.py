@@ -21,7 +21,7 @@ __all__ = ["Suspect", "Target", "list_suspects", "list_targets", "resolve_target
 
 MAX_RECENT_TARGETS = 20
 MAX_EARLIER_GOOD_TARGETS = 5  # from before the issue, however many came since
-MAX_CHECK_AGE = timedelta(hours=1)  # older checks show as "not checked lately"
+MAX_CHECK_AGE = timedelta(hours=1)  # older checks show as "not checked recently"
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ class Target:
 
     @property
     def known_good(self) -> bool:
-        """Marked as good, nothing speaks against it, and a rollback to it would change something."""
+        """Whether it is marked as good, fails no fitness test, and rolling back to it would change something."""
         results = {test.name: test.result for test in self.tests}
         is_current = self.is_stuck or (self.is_live and not self.undoes_rollout)
         disqualified = is_current or self.usable is False or False in results.values()
@@ -51,13 +51,13 @@ class Target:
     def rejection_reason(self) -> str:
         """The first reason why it is not known to be good, or ""."""
         if self.is_stuck:
-            return "Its rollout is stuck."
+            return "Rollout is stuck."
         if self.is_live and not self.undoes_rollout:
-            return "It is what runs now."
+            return "Currently live."
         if self.usable is False:
             return self.usable_reason
         first_failure = next((test.reason for test in self.tests if test.result is False), "")
-        return first_failure or ("" if self.known_good else "Nobody has marked it as good.")
+        return first_failure or ("" if self.known_good else "Not marked as known good.")
 
     @property
     def state(self) -> str:
@@ -75,11 +75,8 @@ def list_targets(environment: Environment, before: datetime | None = None, *, qu
     newest_first = environment.deployments.order_by("-deployed_at", "-pk")
     selection = Q(pk__in=newest_first.values("pk")[:MAX_RECENT_TARGETS])
     if before is not None:
-        selection |= Q(
-            pk__in=newest_first.filter(good=True, taken_back_by="", deployed_at__lt=before).values("pk")[
-                :MAX_EARLIER_GOOD_TARGETS
-            ]
-        )
+        earlier_good = newest_first.filter(good=True, taken_back_by="", deployed_at__lt=before)
+        selection |= Q(pk__in=earlier_good.values("pk")[:MAX_EARLIER_GOOD_TARGETS])
     return [
         _build_target(deployment, environment, FitnessContext(before, host_report))
         for deployment in newest_first.filter(selection)
@@ -94,22 +91,21 @@ def resolve_target(
     query_host: bool = True,
     kind: str = "rollback",
 ) -> Deployment:
-    """Return the deployment that `text` (an id, the provider's reference or a version) names here.
+    """Return the environment's deployment that `text` (an ID, provider reference or version) identifies.
 
-    Without a text: the newest known-good one from before the issue that is not live, or the live one while an upgrade
-    is stuck; inside a transaction give `ask=False`, so that the host is not called. Raises Unacceptable when the text
-    is ambiguous or names nothing here, or when there is nothing known to be good; going forward (`kind`) there is
-    never a default.
+    Without `text`, return the latest known good deployment from before the issue that is not live, or the live one
+    while an upgrade is stuck. A roll-forward has no default. Inside a transaction, pass `query_host=False` so that the
+    hosting provider is not called. Raises InvalidInputError if there is no match or several.
     """
     if text and text.strip():
         return _get_by_identifier(environment, text.strip())
     if kind == "forward":
-        raise InvalidInputError("Name the release that goes live: a roll-forward has no default.", field="target")
+        raise InvalidInputError("Select the release to roll forward to.", field="target")
     for target in list_targets(environment, before, query_host=query_host):
         if target.known_good:
             return target.deployment
     raise InvalidInputError(
-        f"{explain_no_target(environment)} Name the target, or mark one as good.",
+        f"{explain_no_target(environment)} Select a target, or mark a deployment as known good.",
         code="no_known_good_target",
         field="target",
     )
@@ -121,7 +117,7 @@ def explain_no_target(environment: Environment) -> str:
         environment.deployments.filter(good=True).exclude(taken_back_by="").order_by("-deployed_at", "-pk").first()
     )
     detail = f" {describe_rolled_back(rolled_back)}" if rolled_back else ""
-    return f"No earlier deployment is known to be good.{detail}"
+    return f"No earlier known good deployment found.{detail}"
 
 
 def describe_rolled_back(deployment: Deployment) -> str:
@@ -142,23 +138,24 @@ def get_target_state(usable: bool | None, checked_at: datetime | None) -> str:
 def check_availability(deployment: Deployment, host_report: HostReport | None) -> tuple[bool | None, str]:
     """Return whether the hosting provider can still serve the deployment (None if unknown), and why."""
     if host_report is None:
-        return None, "No hosting connection can tell whether it is still there."
+        return None, "No hosting connection can check availability."
     if host_report.problem:
         return None, host_report.problem
     hosted = host_report.deployments.get(deployment.reference)
     if hosted:
-        expiry_note = f", which deletes it on {hosted.expires_at:%-d %b %Y}" if hosted.expires_at else ""
+        expiry_note = f" (expires {hosted.expires_at:%-d %b %Y})" if hosted.expires_at else ""
         return (
-            (True, f"Ready at {host_report.host}{expiry_note}.")
+            (True, f"Available on {host_report.host}{expiry_note}.")
             if hosted.ready
-            else (False, f"{host_report.host} says it is not ready.")
+            else (False, f"{host_report.host} reports that this deployment is not ready.")
         )
     if host_report.is_complete_since(deployment.deployed_at):
-        return False, f"{host_report.host} no longer lists it among its ready deployments."
-    return None, f"It is older than what {host_report.host} lists."
+        return False, f"{host_report.host} no longer lists this deployment as ready."
+    return None, f"Older than the deployments listed by {host_report.host}."
 
 
 def _build_target(deployment: Deployment, environment: Environment, context: FitnessContext) -> Target:
+    """Build a candidate, preferring the hosting provider's fresh report over the stored availability."""
     usable, reason, checked_at = deployment.usable, deployment.usable_reason, deployment.checked_at
     if context.host and not context.host.problem:
         (usable, reason), checked_at = check_availability(deployment, context.host), context.host.fetched_at
@@ -179,6 +176,7 @@ def _build_target(deployment: Deployment, environment: Environment, context: Fit
 
 
 def _get_by_identifier(environment: Environment, text: str) -> Deployment:
+    """Return the deployment with this ID, reference or version. Raises InvalidInputError unless exactly one matches."""
     deployments = Deployment.objects.filter(environment=environment)
     if not text.isprintable():
         raise _unknown_target_error()
@@ -188,7 +186,7 @@ def _get_by_identifier(environment: Environment, text: str) -> Deployment:
     matches = matches or list(deployments.filter(version__in=list_spellings(text))[:2])
     if len(matches) > 1:
         raise InvalidInputError(
-            f"More than one deployment here is called {text}. Give its id.", code="ambiguous", field="target"
+            f"More than one deployment matches {text}. Specify the deployment ID.", code="ambiguous", field="target"
         )
     if not matches:
         raise _unknown_target_error()
@@ -196,7 +194,7 @@ def _get_by_identifier(environment: Environment, text: str) -> Deployment:
 
 
 def _unknown_target_error() -> InvalidInputError:
-    return InvalidInputError("target: there is no such thing here.", code="unknown_reference", field="target")
+    return InvalidInputError("target: no matching deployment found.", code="unknown_reference", field="target")
 
 
 def _parse_uuids(text: str) -> list[UUID]:

@@ -40,48 +40,48 @@ def run_fitness_tests(deployment: Deployment, context: FitnessContext) -> tuple[
 
 def _check_marked_good(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     if deployment.taken_back_by:
-        return False, f"It was rolled back by {deployment.taken_back_by}, and nobody has marked it as known good since."
+        return False, f"Rolled back by {deployment.taken_back_by} and not marked as known good since."
     if deployment.good is None:
-        return None, "Nobody has marked it as good."
+        return None, "Not marked as known good."
     return (
         deployment.good,
-        "It was marked as good." if deployment.good else "It was marked as unfit to go back to.",
+        "Marked as known good." if deployment.good else "Marked as known bad.",
     )
 
 
 def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     if context.before is None:
-        return None, "There is no issue to compare with."
+        return None, "No incident start time to compare with."
     if deployment.deployed_at < context.before:
-        return True, "It was deployed before the issue started."
-    return False, "It was deployed after the issue had started."
+        return True, "Deployed before the issue started."
+    return False, "Deployed after the issue started."
 
 
 def _check_served_production(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     hosted = context.host.deployments.get(deployment.reference) if context.host else None
     if context.host and context.host.rejects_as_target(deployment.reference):
-        return False, f"{context.host.host} does not offer it for a rollback."
+        return False, f"{context.host.host} does not offer this deployment as a rollback target."
     if deployment.served_at:
-        return True, "It has served this environment before."
+        return True, "Previously live in this environment."
     if hosted is None or context.host is None or hosted.served_production is None:
-        return None, "Nobody saw it serve this environment."
+        return None, "Never observed live in this environment."
     if hosted.served_production:
-        return True, f"{context.host.host} says that it has served production."
-    return False, f"{context.host.host} says that it has never served production."
+        return True, f"Has served production traffic, according to {context.host.host}."
+    return False, f"Has never served production traffic, according to {context.host.host}."
 
 
 def _check_preview_reviewed(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     if deployment.preview_reviewed is None:
-        return None, "No review of its preview is on record."
+        return None, "No preview review recorded."
     if deployment.preview_reviewed:
-        return True, "Its preview was reviewed."
-    return False, "Its preview was not reviewed."
+        return True, "Preview was reviewed."
+    return False, "Preview was not reviewed."
 
 
 FitnessTest = Callable[[Deployment, FitnessContext], tuple[bool | None, str]]
 FITNESS_TESTS: tuple[tuple[str, str, FitnessTest], ...] = (
-    ("successful", "Marked as good", _check_marked_good),
-    ("before_the_issue", "From before the issue", _check_predates_issue),
-    ("in_production", "Has been in production", _check_served_production),
+    ("successful", "Known good", _check_marked_good),
+    ("before_the_issue", "Predates the issue", _check_predates_issue),
+    ("in_production", "Previously in production", _check_served_production),
     ("preview_reviewed", "Preview reviewed", _check_preview_reviewed),
 )

@@ -21,7 +21,7 @@ from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
 MAX_CANDIDATES = 10
 MAX_RELEASE_AGE = timedelta(days=90)
-MARKED_GOOD_REASON = "It served production and worked."
+MARKED_GOOD_REASON = "Previously ran in production without problems."
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ def list_importable(environment: Environment) -> ImportCandidates:
     """
     host_report = fetch_host_report(environment)
     if host_report is None:
-        return ImportCandidates([], "No connection can tell what was served here.")
+        return ImportCandidates([], "No hosting connection can list past releases.")
     if host_report.problem:
         return ImportCandidates([], host_report.problem)
     rated_references = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
@@ -66,11 +66,11 @@ def import_releases(environment: Environment, references: Collection[str], *, by
     host_report = fetch_host_report(environment)
     if host_report is None or host_report.problem:
         raise InvalidInputError(
-            f"{host_report.problem if host_report else 'There is no host to ask.'} Nothing was changed."
+            f"{host_report.problem if host_report else 'No hosting provider is connected.'} Nothing was changed."
         )
     if unknown := [reference for reference in references if reference not in host_report.deployments]:
         raise InvalidInputError(
-            f"{host_report.host} does not list {unknown[0][:100]}. Nothing was changed.", field="releases"
+            f"Release {unknown[0][:100]} not found on {host_report.host}. Nothing was changed.", field="releases"
         )
     return _store_as_good(
         environment, [host_report.deployments[reference] for reference in references], host_report, by

@@ -47,6 +47,7 @@ def _store_results_and_variables(environment: Environment, host_report: HostRepo
 
 
 def _store_results(environment: Environment, host_report: HostReport) -> None:
+    """Apply the provider's report and store the availability of the most recent deployments."""
     apply_host_report(environment, host_report)
     if host_report.problem:
         return

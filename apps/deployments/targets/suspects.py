@@ -63,18 +63,16 @@ def suspected_rollout(environment: Environment, started_at: datetime | None) -> 
 
 
 def format_span(seconds: float) -> str:
-    """Format a duration with at most two units: 3 min 40 s, 2 h 05 min, 4 days."""
+    """Format a duration with at most two units: 3m 40s, 2h 5m, 4 days."""
     whole_seconds = int(abs(seconds))
     if whole_seconds < 60:
-        return f"{whole_seconds} s"
-    if whole_seconds < 3600:
-        return (
-            f"{whole_seconds // 60} min {whole_seconds % 60:02d} s"
-            if whole_seconds % 60
-            else f"{whole_seconds // 60} min"
-        )
-    if whole_seconds < 48 * 3600:
-        return f"{whole_seconds // 3600} h {whole_seconds % 3600 // 60:02d} min"
+        return f"{whole_seconds}s"
+    minutes, remaining_seconds = divmod(whole_seconds, 60)
+    if minutes < 60:
+        return f"{minutes}m {remaining_seconds}s" if remaining_seconds else f"{minutes}m"
+    hours, remaining_minutes = divmod(minutes, 60)
+    if hours < 48:
+        return f"{hours}h {remaining_minutes}m" if remaining_minutes else f"{hours}h"
     return f"{whole_seconds // 86_400} days"
 
 
@@ -86,18 +84,20 @@ def describe_changes(deployment: Deployment) -> str:
         (len(deployment.env_changes), "changed variable"),
     )
     phrases = [f"{count} {noun}{'' if count == 1 else 's'}" for count, noun in counts if count]
-    return phrases[0] if len(phrases) == 1 else " and ".join((", ".join(phrases[:-1]), phrases[-1])) if phrases else ""
+    if len(phrases) < 2:
+        return "".join(phrases)
+    return f"{', '.join(phrases[:-1])} and {phrases[-1]}"
 
 
 def _build_suspect(deployment: Any, started_at: datetime) -> Suspect:
     seconds = (started_at - deployment.live_at).total_seconds()
     changes = describe_changes(deployment)
-    changes_note = f" It brought {changes}." if changes else ""
+    changes_note = f" The release included {changes}." if changes else ""
     if seconds >= 0:
-        reason = f"The issue began {format_span(seconds)} after {deployment.version} went live.{changes_note}"
+        reason = f"The issue started {format_span(seconds)} after {deployment.version} went live.{changes_note}"
     else:
         reason = (
-            f"{deployment.version} went live {format_span(seconds)} after the issue began, "
-            f"so it is a suspect only if that time is not exact.{changes_note}"
+            f"{deployment.version} went live {format_span(seconds)} after the issue started, so it can only "
+            f"be the cause if the start time is inaccurate.{changes_note}"
         )
     return Suspect(deployment, seconds, reason)

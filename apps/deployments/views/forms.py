@@ -22,7 +22,7 @@ from apps.providers.registry import get_provider
 from apps.providers.views.forms import call_with_form_errors
 
 KIND_CHOICES = [(kind, kind.capitalize()) for kind in ENVIRONMENT_KINDS]
-TRISTATE_CHOICES = [("", "Nobody knows yet"), ("yes", "Yes"), ("no", "No")]
+TRISTATE_CHOICES = [("", "Unknown"), ("yes", "Yes"), ("no", "No")]
 
 
 class LinesField(forms.CharField):
@@ -40,7 +40,7 @@ class LinesField(forms.CharField):
 
 
 class NamesField(LinesField):
-    """Names that may contain spaces, one per line. `existing_names` are the names that the form displayed."""
+    """Names that may contain spaces, one per line. `known_names` are the names that the form displayed."""
 
     known_names: Collection[str] = ()
 
@@ -65,13 +65,13 @@ class ServiceForm(forms.Form):
 
     name = forms.CharField(max_length=120)
     slug = forms.CharField(
-        label="Short name",
+        label="Slug",
         max_length=60,
-        help_text="Small letters, digits and “-”. It is typed to approve what cannot be undone.",
+        help_text="Lowercase letters, digits and hyphens. Approvers type the slug to confirm irreversible actions.",
     )
-    rto_minutes = DurationField(label="Recovery deadline, minutes", initial=60, min_value=1, max_value=10_080)
+    rto_minutes = DurationField(label="RTO (minutes)", initial=60, min_value=1, max_value=10_080)
     audience = forms.CharField(
-        label="Who is affected",
+        label="Affected users",
         required=False,
         max_length=200,
         help_text="For example: agencies and their clients.",
@@ -88,16 +88,18 @@ class EditServiceForm(ServiceForm):
 
     slug = None  # type: ignore[assignment]
     parts = NamesField(
+        label="Components",
         required=False,
         widget=forms.Textarea({"rows": 5}),
-        help_text="One on each line, as people call them: share links. They are marked when an incident touches them.",
+        help_text="One per line, using the names your users know, such as share links. Incidents can mark components "
+        "as affected.",
     )
     dependencies = LinesField(
-        label="Depends on",
+        label="Dependencies",
         required=False,
         widget=forms.Textarea({"rows": 5}),
-        help_text="One on each line, with the address of its status page if it has one: Database: Supabase "
-        "https://status.supabase.com. The name of a service from here leads to it.",
+        help_text="One per line, with an optional status page URL. For example: Database: Supabase "
+        "https://status.supabase.com. Names of services in this portal are linked automatically.",
     )
 
     def __init__(self, service: Service, person: Person, data: Any = None) -> None:
@@ -138,19 +140,19 @@ class EnvironmentForm(forms.Form):
     name = forms.CharField(max_length=60, initial="production")
     kind = forms.ChoiceField(choices=KIND_CHOICES)
     public_url = forms.CharField(
-        label="Public address",
+        label="Public URL",
         required=False,
         max_length=500,
-        help_text="Checks ask this address from outside.",
+        help_text="Used for synthetic checks.",
     )
     serving_path = forms.CharField(
-        label="Where it tells its version",
+        label="Version endpoint",
         required=False,
         max_length=300,
-        help_text="A path below the public address, for example /api/health.",
+        help_text="Path under the public URL that reports the live version, such as /api/health.",
     )
-    serving_header = forms.CharField(label="… in this header", required=False, max_length=300)
-    serving_json = forms.CharField(label="… or at this place of its JSON", required=False, max_length=300)
+    serving_header = forms.CharField(label="Version header", required=False, max_length=300)
+    serving_json = forms.CharField(label="Version JSON path (instead of a header)", required=False, max_length=300)
 
     def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -199,7 +201,7 @@ class EditEnvironmentForm(EnvironmentForm):
     kind = forms.ChoiceField(
         choices=KIND_CHOICES,
         required=False,
-        help_text="One more person has to approve before it is anything else than production.",
+        help_text="Changing a production environment to another kind requires a second user's approval.",
     )
 
     def __init__(self, environment: Environment, *args: Any) -> None:
@@ -233,7 +235,9 @@ class MigrationsField(LinesField):
 
     def _parse_migration(self, tokens: list[str]) -> dict[str, Any]:
         if len(tokens) != 3 or tokens[2] not in ("reversible", "irreversible"):
-            raise forms.ValidationError("Write on each line: id, additive or destructive, reversible or irreversible.")
+            raise forms.ValidationError(
+                "Each line must contain an ID, “additive” or “destructive”, and “reversible” or “irreversible”."
+            )
         return {"id": tokens[0], "kind": tokens[1], "reversible": tokens[2] == "reversible"}
 
 
@@ -241,28 +245,30 @@ class DeploymentForm(forms.Form):
     """Registers a release and what it changed."""
 
     version = forms.CharField(max_length=100)
-    reference = forms.CharField(max_length=200, help_text="The provider's own id, for example dpl_….")
+    reference = forms.CharField(max_length=200, help_text="Deployment ID at the hosting provider, such as dpl_….")
     commit = forms.CharField(required=False, max_length=64)
     deployed_at = LocalDateTimeField(
-        label="When it went out", required=False, help_text="In your time zone; empty for now."
+        label="Deployment time", required=False, help_text="In your time zone. Leave empty to use the current time."
     )
-    author = forms.CharField(label="By", required=False, max_length=200)
+    author = forms.CharField(label="Author", required=False, max_length=200)
     summary = forms.CharField(required=False, max_length=300)
-    good = forms.ChoiceField(label="Did it work?", choices=TRISTATE_CHOICES, required=False)
-    preview_reviewed = forms.ChoiceField(label="Was its preview reviewed?", choices=TRISTATE_CHOICES, required=False)
-    flags = TokensField(required=False, help_text="Flags it brought, one on each line.")
+    good = forms.ChoiceField(label="Known good", choices=TRISTATE_CHOICES, required=False)
+    preview_reviewed = forms.ChoiceField(label="Preview reviewed", choices=TRISTATE_CHOICES, required=False)
+    flags = TokensField(required=False, help_text="Feature flags shipped with this release, one per line.")
     migrations = MigrationsField(
-        required=False, help_text="One on each line: 0042_drop_tokens destructive irreversible"
+        required=False, help_text="One per line. For example: 0042_drop_tokens destructive irreversible"
     )
     env_changes = TokensField(
-        label="Changed variables", required=False, help_text="Their names, one on each line; never values."
+        label="Changed environment variables", required=False, help_text="One name per line. Do not include values."
     )
     losses = LinesField(
-        label="What a rollback loses",
+        label="Data loss on rollback",
         required=False,
-        help_text="One on each line; approvers have to accept it.",
+        help_text="One per line. Approvers must accept each item.",
     )
-    playbook = forms.CharField(required=False, max_length=100, help_text="The playbook for taking it back.")
+    playbook = forms.CharField(
+        required=False, max_length=100, help_text="Slug of the playbook for rolling back this deployment."
+    )
 
     def register(self, environment: Environment, by: Person) -> Deployment | None:
         """Register the deployment, or add the errors to the form and return None."""
@@ -276,4 +282,4 @@ class VerdictForm(forms.Form):
     """Marks a deployment as good or as unfit for rollback, with a reason."""
 
     reason = forms.CharField(max_length=500)
-    good = forms.ChoiceField(choices=[("yes", "Good"), ("no", "Unfit")])
+    good = forms.ChoiceField(choices=[("yes", "Known good"), ("no", "Known bad")])

@@ -14,16 +14,16 @@ from apps.deployments.models import Environment, Freeze, Service
 from apps.providers.views.forms import call_with_form_errors
 
 FREEZE_TYPE_CHOICES = [
-    ("rollbacks", "Rollbacks: nothing more is sent to any provider"),
-    ("deployments", "Releases: the gate tells deploy pipelines to wait"),
+    ("rollbacks", "Rollbacks: no further changes are sent to any provider"),
+    ("deployments", "Deployments: the deploy gate blocks pipelines"),
 ]
 
 
 class FreezeForm(forms.Form):
     """The type, scope and reason of a new freeze."""
 
-    stops = forms.ChoiceField(label="Stop", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
-    where = PickerField(label="Where", initial="organisation")
+    stops = forms.ChoiceField(label="Freeze type", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
+    where = PickerField(label="Scope", initial="organisation")
     reason = forms.CharField(max_length=2000, widget=forms.Textarea({"rows": 2}))
 
     def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:

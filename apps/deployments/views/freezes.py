@@ -80,7 +80,7 @@ def request_lift(request: Request, freeze_id: str) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("deployments:freezes"))
     form = LiftFreezeForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Give a reason for lifting it. Nothing was changed.", field="reason")
+        raise InvalidInputError("Enter a reason for lifting the freeze. Nothing was changed.", field="reason")
     lifecycle.request_lift(freeze, by=request.person, reason=form.cleaned_data["reason"])
     return redirect("deployments:freezes")
 
@@ -90,10 +90,8 @@ def _build_row(
 ) -> FreezeRow:
     approval_request = freeze.question if freeze.question and freeze.question.state == "open" else None
     vote_permission = may_vote(request.person, approval_request, now=database_now()) if approval_request else None
-    held_runs, resuming_runs = (
-        filter_blocked_by(freeze, all_held_runs),
-        list_resuming_work(freeze, all_held_runs, active_freezes),
-    )
+    held_runs = filter_blocked_by(freeze, all_held_runs)
+    resuming_runs = list_resuming_work(freeze, all_held_runs, active_freezes)
     return FreezeRow(freeze, format_scope(freeze), approval_request, vote_permission, held_runs, resuming_runs)
 
 

@@ -22,13 +22,13 @@ class RedeploymentForm(forms.Form):
 
     version = forms.CharField(max_length=100, help_text="A tag or a commit SHA, not a branch name.")
     root_cause = forms.CharField(
-        max_length=2000, widget=forms.Textarea({"rows": 3}), help_text="What made the rollback necessary."
+        max_length=2000, widget=forms.Textarea({"rows": 3}), help_text="The problem that caused the rollback."
     )
     evidence = forms.CharField(
-        label="What was changed and tested",
+        label="Changes and tests",
         max_length=2000,
         widget=forms.Textarea({"rows": 3}),
-        help_text="The fix, and the tests that were added: links, numbers.",
+        help_text="Describe the fix and the tests you added. Include links or ticket numbers.",
     )
 
     def request_approval(self, environment: Environment, by: Person) -> Question | None:

@@ -16,18 +16,16 @@ DEFAULT_DURATION = timedelta(hours=2)
 class ReservationForm(forms.Form):
     """The purpose and end time of a reservation."""
 
-    reason = forms.CharField(label="What for", max_length=200)
-    until = LocalDateTimeField(label="Until", ahead=True)
+    reason = forms.CharField(label="Purpose", max_length=200)
+    until = LocalDateTimeField(label="End time", ahead=True)
 
 
 class WindowForm(forms.Form):
     """The name, start and end of a release window."""
 
-    name = forms.CharField(
-        label="What goes out", max_length=120, help_text="For example: portal 2.32, new share links."
-    )
-    starts_at = LocalDateTimeField(label="From", ahead=True)
-    ends_at = LocalDateTimeField(label="Until", ahead=True, help_text="Both in your time zone.")
+    name = forms.CharField(label="Name", max_length=120, help_text="For example: portal 2.32, new share links.")
+    starts_at = LocalDateTimeField(label="Start time", ahead=True)
+    ends_at = LocalDateTimeField(label="End time", ahead=True, help_text="Times are in your time zone.")
 
     def __init__(self, data: Any = None) -> None:
         start = _floor_to_hour(timezone.now() + timedelta(hours=1))

@@ -27,9 +27,9 @@ def reserve_environment(request: Request, slug: str, name: str) -> HttpResponse:
     permissions.may_register(request.person, environment).raise_if_denied()
     form = ReservationForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Say what for and until when. Nothing was changed.", field="until")
+        raise InvalidInputError("Enter a purpose and an end time. Nothing was changed.", field="until")
     reservations.reserve(environment, by=request.person, **form.cleaned_data)
-    messages.success(request, f"{environment} is yours until then. Give it back when you are done.")
+    messages.success(request, f"Reserved {environment}. Release the reservation when you are done.")
     show_dst_notes(request, form)
     return redirect("deployments:service", slug)
 
@@ -39,7 +39,7 @@ def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
     """End a reservation so that others can use the environment."""
     reservation = rest_api.get_or_404(Occupancy.objects.select_related("environment__service"), request, pk=taken_id)
     reservations.release(reservation, by=request.person)
-    messages.success(request, f"{reservation.environment} is free.")
+    messages.success(request, f"Released the reservation on {reservation.environment}.")
     return redirect("deployments:service", reservation.environment.service.slug)
 
 
@@ -49,7 +49,7 @@ def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
     reservation = reservations.request_from_holder(
         _get_environment_or_404(request, slug, name), by=request.person, reason=request.POST.get("reason", "")
     )
-    messages.success(request, f"{reservation.person.name} is asked, by chat and mail.")
+    messages.success(request, f"Request sent to {reservation.person.name} by chat and email.")
     return redirect("deployments:service", slug)
 
 
@@ -82,7 +82,7 @@ def window_cancel(request: Request, window_id: UUID) -> HttpResponse:
     """Cancel a release window."""
     window = rest_api.get_or_404(ReleaseWindow.objects.select_related("environment__service"), request, pk=window_id)
     cancel_window(window, by=request.person)
-    messages.success(request, f"“{window.name}” is cancelled.")
+    messages.success(request, f"Release window “{window.name}” cancelled.")
     return redirect("deployments:windows", window.environment.service.slug, window.environment.name)
 
 

@@ -116,10 +116,8 @@ def _add_shared_accounts(
 
     Two queries if any environment is not production, three with a freeze.
     """
-    holds, has_non_production = (
-        find_shared_blocks(freezes),
-        any(not panel.environment.is_production for panel in panels),
-    )
+    holds = find_shared_blocks(freezes)
+    has_non_production = any(not panel.environment.is_production for panel in panels)
     production_uses = list_production_uses(organisation_id) if has_non_production else []
     return [
         replace(
@@ -139,7 +137,9 @@ def _list_production_links(
         return []
     bindings = environment.connections.all()
     names = {binding.role: binding.connection.name for binding in bindings}
-    return list({names[role]: use for role, use in match_production_uses(production_uses, bindings).items()}.items())
+    uses_by_role = match_production_uses(production_uses, bindings)
+    uses_by_name = {names[role]: use for role, use in uses_by_role.items()}  # a connection may fill several roles
+    return list(uses_by_name.items())
 
 
 def _filter_shared_holds(panel: EnvironmentPanel, holds: Sequence[SharedAccountBlock]) -> list[SharedAccountBlock]:

@@ -164,7 +164,7 @@ def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -
     deployment = get_object_or_404(Deployment, environment=environment, pk=deployment_id)
     form = VerdictForm(request.POST)
     if not form.is_valid():
-        raise InvalidInputError("Give a reason. Nothing was changed.", field="reason")
+        raise InvalidInputError("Enter a reason. Nothing was changed.", field="reason")
     mark_deployment = lifecycle.mark_good if form.cleaned_data["good"] == "yes" else lifecycle.mark_unfit
     mark_deployment(deployment, by=request.person, reason=form.cleaned_data["reason"])
     return redirect("deployments:service", slug)
@@ -179,7 +179,7 @@ def release_production_accounts(request: Request, connection_id: UUID) -> HttpRe
     released = account_history.release_accounts(connection, by=request.person)
     pending_messages = [pending_change.message for pending_change in list_pending_changes(connection)]
     messages.success(
-        request, f"“{connection.name}” leads to no production any more." if released else " ".join(pending_messages)
+        request, f"“{connection.name}” no longer counts as production." if released else " ".join(pending_messages)
     )
     return redirect("deployments:services")
 

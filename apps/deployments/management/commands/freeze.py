@@ -16,7 +16,7 @@ from apps.deployments.management.arguments import add_freeze_arguments, get_pers
 class Command(BaseCommand):
     """freeze --user EMAIL --reason TEXT [--service SLUG [--environment NAME]] [--all] [--stops deployments]"""
 
-    help = "Stop rollbacks (the kill switch) or deployments, from this moment on."
+    help = "Freeze rollbacks (the kill switch) or deployments, effective immediately."
     requires_system_checks = []  # they load every URL pattern, which is slow
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -40,7 +40,7 @@ class Command(BaseCommand):
                     environment=target.environment,
                     reason=reason,
                 )
-        self.stdout.write(f"{freeze.stops.capitalize()} of {format_scope(freeze)} are frozen.")
+        self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
         [freeze] = attach_shared_connections([freeze])
         for work in filter_blocked_by(freeze, list_blockable_work(freeze.organisation_id)):
-            self.stdout.write(f"It holds {work.title}. {work.text}")
+            self.stdout.write(f"Blocked: {work.title}. {work.text}")

@@ -28,13 +28,16 @@ class Command(BaseCommand):
     in the browser. A global freeze requires --second.
     """
 
-    help = "Lift the freezes of exactly this scope. Needs a second person: name one who is with you, or leave it open."
+    help = (
+        "Lift the freezes with exactly this scope. Requires a second user's approval: name the approver with "
+        "--second, or omit it to open an approval request."
+    )
     requires_system_checks = []  # they load every URL pattern, which is slow
 
     def add_arguments(self, parser: CommandParser) -> None:
         add_freeze_arguments(parser)
         parser.add_argument(
-            "--second", metavar="EMAIL", help="who is with you and approves; it is recorded as said by the operator"
+            "--second", metavar="EMAIL", help="approver who is present; recorded as named by the operator"
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -43,11 +46,12 @@ class Command(BaseCommand):
         approver = get_person_by_email(options["second"], person.organisation.slug) if options["second"] else None
         if options["all"] and approver is None:
             raise CommandError(
-                "Add --second EMAIL: who approves in a browser speaks for one organisation only. Nothing was changed."
+                "--all requires --second EMAIL, because an approval in the browser covers only one "
+                "organisation. Nothing was changed."
             )
         freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), options["stops"])
         if not freezes:
-            raise CommandError("There is no such freeze. Nothing was changed.")
+            raise CommandError("No matching freeze found. Nothing was changed.")
         for freeze in freezes:
             with as_command_error():
                 self._lift_or_request(freeze, person, approver, options["reason"])
@@ -60,14 +64,14 @@ class Command(BaseCommand):
             )
             if approver:
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
-        freeze_label = f"{freeze.stops} of {format_scope(freeze)}"
+        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
         if approver:
-            self.stdout.write(f"{freeze_label.capitalize()} are allowed again.")
+            self.stdout.write(f"{freeze_label.capitalize()} are no longer frozen.")
         else:
             self.stdout.write(
-                f"Asked to allow {freeze_label} again. A second person approves at {approval_request.url}."
+                f"Requested to lift the freeze on {freeze_label}. A second user must approve at {approval_request.url}."
             )
-            self.stdout.write("When it is lifted:")
+            self.stdout.write("Effect of lifting:")
         self.stdout.write(effects)
 
 
