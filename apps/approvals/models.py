@@ -13,7 +13,8 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 class Question(OrganisationRow):
     """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
-    `involved` lists the people who triggered an automatic rollback request. Their approval counts only together with that of an
+    `involved` lists the people who triggered an automatic rollback request. Their approval counts only together with
+    that of an
     uninvolved person.
     """
 

@@ -35,7 +35,9 @@ def create_rule(organisation: Organisation, *, by: Person | System, rule_input: 
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     rule = Rule(organisation=organisation, **clean_rule(organisation.pk, rule_input, _get_role_names(organisation)))
-    if _request_approval_if_weaker(organisation, by, "rule.make", rule, rule, f"Make the rule “{rule.name}”"):
+    if _request_approval_if_weaker(
+        organisation, by, "rule.make", rule, rule, f"Create the approval rule “{rule.name}”"
+    ):
         return None
     return _apply_creation(rule, by)
 
@@ -46,11 +48,12 @@ def change_rule(rule: Rule, *, by: Person | System, rule_input: Mapping[str, Any
     organisation = rule.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
     fields = clean_rule(organisation.pk, rule_input, _get_role_names(organisation))
+    # Two separate instances: one keeps the old definition and the other receives the new one.
     rule, updated_rule = _reload_active_rule(rule), _reload_active_rule(rule)
     for name, value in fields.items():
         setattr(updated_rule, name, value)
     if _request_approval_if_weaker(
-        organisation, by, "rule.change", rule, updated_rule, f"Change the rule “{rule.name}”"
+        organisation, by, "rule.change", rule, updated_rule, f"Update the approval rule “{rule.name}”"
     ):
         return rule
     return _apply_change(rule, updated_rule, by)
@@ -61,7 +64,9 @@ def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
     """Deactivate a rule. It no longer applies but can still be read."""
     may(by, ADMINISTER, rule.organisation).raise_if_denied()
     rule = _reload_active_rule(rule)
-    if _request_approval_if_weaker(rule.organisation, by, "rule.retire", rule, None, f"Retire the rule “{rule.name}”"):
+    if _request_approval_if_weaker(
+        rule.organisation, by, "rule.retire", rule, None, f"Retire the approval rule “{rule.name}”"
+    ):
         return rule
     return _apply_retirement(rule, by)
 
@@ -89,7 +94,10 @@ def apply_approved_retirement(by: Person, arguments: Mapping[str, Any]) -> None:
 def _request_approval_if_weaker(
     organisation: Organisation, by: Person | System, action: str, old_rule: Rule, new_rule: Rule | None, title: str
 ) -> bool:
-    """Request a second approval if the change needs fewer or different approvers. Return True if it must wait."""
+    """Request a second approval if the change needs fewer or different approvers. Return True if it must wait.
+
+    For a creation, pass the new rule as both `old_rule` and `new_rule`. For a retirement, `new_rule` is None.
+    """
     rules_before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
     rules_after = [rule for rule in rules_before if rule.pk != old_rule.pk] + ([new_rule] if new_rule else [])
     weakened_situation = find_weakened_situation(
@@ -121,7 +129,7 @@ def _apply_creation(rule: Rule, by: Person | System) -> Rule:
 
 def _apply_change(rule: Rule, updated_rule: Rule, by: Person | System) -> Rule:
     names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
-    _reload_active_rule(rule)
+    _reload_active_rule(rule)  # raises if the rule was retired before the lock was taken
     _save_rule(updated_rule)
     record_event(
         events.RULE_CHANGED,
@@ -166,7 +174,7 @@ def _get_rule_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Rule:
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     rule = Rule.objects.filter(pk=arguments["rule"], organisation_id=by.organisation_id).first()
     if rule is None:
-        raise ApplicationError("The rule is gone. Nothing was changed.")
+        raise ApplicationError("The rule no longer exists. Nothing was changed.")
     return _reload_active_rule(rule)
 
 
@@ -177,7 +185,9 @@ def _get_role_names(organisation: Organisation) -> dict[str, str]:
 def _reload_active_rule(rule: Rule) -> Rule:
     current_rule = Rule.objects.select_related("service", "environment__service").get(pk=rule.pk)
     if not current_rule.active:
-        raise ApplicationError(f"The rule “{current_rule.name}” is retired. Make a new one.", state="retired")
+        raise ApplicationError(
+            f"The rule “{current_rule.name}” has been retired. Create a new rule instead.", state="retired"
+        )
     return current_rule
 
 
@@ -186,4 +196,4 @@ def _save_rule(rule: Rule) -> None:
         with transaction.atomic():
             rule.save()
     except IntegrityError as error:
-        raise InvalidInputError(f"name: there is already a rule “{rule.name}”.", field="name") from error
+        raise InvalidInputError(f"name: a rule named “{rule.name}” already exists.", field="name") from error

@@ -19,8 +19,10 @@ from apps.approvals.rules.descriptions import describe_rule
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 
-RULE_NAME = "We work without a second person"
-RULE_REASON = "Nobody else here takes part in changing production. It ends as soon as somebody does."
+RULE_NAME = "Self-approval"
+RULE_REASON = (
+    "No other user can propose or approve production changes. This rule stops applying as soon as another user can."
+)
 REQUEST_KINDS = ["rollback.start", "rollback.step", "rollback.skip", "rollback.adopt", "rollback.retry", "hotfix.gate"]
 
 
@@ -29,21 +31,22 @@ def may_work_alone(person: Person) -> PermissionResult:
     if not (permission := may(person, ADMINISTER)):
         return permission
     if get_participants(person.organisation_id).exclude(pk=person.pk).exists():
-        return deny("Somebody else here takes part in changing production.")
+        return deny("Self-approval is unavailable because another user can propose or approve production changes.")
     if Rule.objects.filter(organisation_id=person.organisation_id, active=True, demand__alone=True).exists():
-        return deny("This is settled already: see the rules.")
+        return deny("Self-approval is already enabled. See the approval rules.")
     return ALLOWED
 
 
 @transaction.atomic
 def enable(organisation: Organisation, *, by: Person) -> Rule:
-    """Let the sole operator change production without a second person. They must still accept each loss explicitly.
+    """Let the sole operator change production without a second person. They must still confirm any data loss.
 
     Raises ApplicationError if another person takes part, or another approver was removed recently.
     """
     permission = may_work_alone(by)
     if not permission:
         raise ApplicationError(f"{permission.reason} Nothing was changed.", code="not_alone")
+    # With no other approver, this only enforces the cooldown after an approver was removed.
     request_second_approval(SensitiveChange("rule.make", organisation, RULE_NAME, {}, frozenset({APPROVE})), by=by)
     locked_ids = lock_rules_exclusive(organisation)
     rule = Rule.objects.create(

@@ -58,13 +58,13 @@ def _list_slot_substitutes(slot: Seat, substitutes_by_role: dict[str, dict[UUID,
 
 
 def describe_available(approval_request: Question) -> tuple[list[UUID], str]:
-    """Return the IDs of the substitutes who may vote now, and a sentence such as "Ada may vote for Founder now"."""
+    """Return the IDs of the backup approvers who can approve now, and a sentence that names them and their roles."""
     open_slots = list_open_slots(approval_request)
     names_by_slot = get_names_by_slot(approval_request, open_slots)
     names_by_role = get_role_names(approval_request.organisation_id) if names_by_slot else {}
     clauses = [
         (
-            f"{join_names(names_by_slot[slot.pk], 'or')} may vote for "
+            f"{join_names(names_by_slot[slot.pk], 'or')} can now approve as backup for "
             f"{join_names([names_by_role.get(role, role) for role in slot.roles], 'or')}"
         )
         for slot in open_slots
@@ -73,4 +73,4 @@ def describe_available(approval_request: Question) -> tuple[list[UUID], str]:
     person_ids = dict.fromkeys(
         person_id for slot in open_slots if slot.pk in names_by_slot for person_id in slot.substitutes
     )
-    return list(person_ids), f"{join_names(clauses, 'and')} now" if clauses else ""
+    return list(person_ids), join_names(clauses, "and")

@@ -62,8 +62,8 @@ def discover_resources(
         raise InvalidInputError(f"{error} Nothing was saved.", field="token") from None
     if not resources:
         raise InvalidInputError(
-            f"{provider.name} accepts the token, and it reaches nothing there. Give it rights, or make something there "
-            "first. Nothing was saved.",
+            f"{provider.name} accepted the token, but no resources were found. Check the token's permissions, "
+            f"or create a resource in {provider.name} first. Nothing was saved.",
             field="token",
         )
     return resources

@@ -24,7 +24,7 @@ def plan_first_rollback(person: Person) -> DryRun | None:
         service=environment.service,
         environment=environment,
         number=0,
-        title="A dry run",
+        title="Dry run",
         severity="P1",
         started_at=now,
         declared_at=now,

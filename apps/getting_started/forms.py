@@ -28,18 +28,18 @@ class ConnectResourceForm(forms.Form):
 
     use_required_attribute = False  # the required fields depend on the provider
 
-    provider = forms.ChoiceField(label="Where it runs")
+    provider = forms.ChoiceField(label="Hosting provider")
     token = forms.CharField(
         label="Access token", max_length=4000, widget=forms.PasswordInput({"autocomplete": "new-password"})
     )
     base_url = forms.CharField(
-        label="Address", required=False, max_length=500, help_text="Only where it is not the provider's usual one."
+        label="API URL", required=False, max_length=500, help_text="Leave empty to use the provider's default URL."
     )
     certificate = forms.CharField(
         required=False,
         max_length=10_000,
         widget=SecretTextarea({"rows": "4", "autocomplete": "off", "spellcheck": "false"}),
-        help_text="Only where the server signs its own, as a cluster does.",
+        help_text="Only needed if the server uses a self-signed certificate, as clusters often do.",
     )
     place = forms.CharField(required=False, max_length=2000)  # choices are known only after discovery
 
@@ -49,11 +49,13 @@ class ConnectResourceForm(forms.Form):
         provider_field = cast(forms.ChoiceField, self.fields["provider"])
         provider_choices = [(candidate.slug, candidate.name) for candidate in list_discovery_providers(role)]
         # No provider is preselected, so that a token is never sent to the wrong service.
-        provider_field.choices = provider_choices if len(provider_choices) == 1 else [("", "Choose"), *provider_choices]
+        provider_field.choices = (
+            provider_choices if len(provider_choices) == 1 else [("", "Select a provider"), *provider_choices]
+        )
         if role != "hosting":
-            provider_field.label = "At"
+            provider_field.label = "Provider"
         if role == "chat":
-            self.fields["token"].label = "Access token, or the address of a workflow in Teams"
+            self.fields["token"].label = "Access token or Teams workflow URL"
         selected = next(
             (
                 candidate
@@ -86,7 +88,7 @@ class ConnectResourceForm(forms.Form):
         resource = next((resource for resource in self.discover() if resource.key == selected_key), None)
         if resource is None:
             if not self.errors:
-                self.add_error(None, "Choose one of those that were found.")
+                self.add_error(None, "Select a resource from the list.")
             return None
         return ResourceChoice(self.selected_provider, self._get_credentials(), self.cleaned_data["base_url"], resource)
 
@@ -98,9 +100,9 @@ class ConnectResourceForm(forms.Form):
 class ApproverForm(forms.Form):
     """Invites a person who may approve rollbacks."""
 
-    email = forms.EmailField(label="Email", help_text="They get an invitation by mail.")
+    email = forms.EmailField(label="Email", help_text="An invitation will be sent to this address.")
     name = forms.CharField(label="Name", max_length=200, required=False)
-    role = forms.ChoiceField(label="As")
+    role = forms.ChoiceField(label="Role")
 
     def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

@@ -114,12 +114,12 @@ class OnboardingProgress:
         return "ready" if self.has_playbook else "playbook"
 
 
-NO_APPROVER_LABEL, NO_PLAYBOOK_LABEL = "Nobody can approve", "No playbook fits"  # replace a target's “Available”
+NO_APPROVER_LABEL, NO_PLAYBOOK_LABEL = "No approver available", "No matching playbook"  # replace a target's “Available”
 STAGE_MESSAGES = {
-    "production": ("No production is connected yet.", "Connect the host that serves it"),
-    "releases": ("No earlier release is known to be good.", "Say which releases worked"),
-    "people": ("Nobody could approve a rollback.", "Invite who may approve"),
-    "playbook": ("No published playbook fits production.", "See what is missing"),
+    "production": ("No production environment is connected.", "Connect hosting provider"),
+    "releases": ("No earlier release is marked as known good.", "Select known-good releases"),
+    "people": ("No one is available to approve a rollback.", "Invite approver"),
+    "playbook": ("No published playbook applies to production.", "Review setup"),
 }
 
 
@@ -132,12 +132,12 @@ def get_setup_hint(person: Person) -> SetupHint | None:
         return None
     problem, action_label = STAGE_MESSAGES[progress.stage]
     if progress.stage == "people" and progress.invited_approvers:
-        problem = f"Nobody could approve a rollback until {progress.invited_approvers[0].name} accepts the invitation."
+        problem = f"No one can approve a rollback until {progress.invited_approvers[0].name} accepts the invitation."
     if not may(person, ADMINISTER):
-        return SetupHint(
-            problem, "Nothing can be rolled back until then. An administrator of the portal can change that."
-        )
-    return SetupHint(problem, "Nothing can be rolled back until then.", reverse("getting_started:start"), action_label)
+        return SetupHint(problem, "Rollbacks are unavailable until this is resolved. Contact an administrator.")
+    return SetupHint(
+        problem, "Rollbacks are unavailable until this is resolved.", reverse("getting_started:start"), action_label
+    )
 
 
 def get_rollback_blocker(organisation_id: Any, environments: Sequence[Environment]) -> str:
@@ -159,6 +159,7 @@ def _single_operator_rules(organisation_id: Any) -> QuerySet[Rule]:
 
 def _approvable_condition(organisation_id: Any) -> Q:
     """Return the condition that one person's rollback can be approved by another, or needs no approval."""
+    # The slice is non-empty only if there are at least two participants.
     second_member = get_participants(organisation_id)[1:2]
     return Q(Exists(_single_operator_rules(organisation_id))) | Q(
         Exists(get_approvers(organisation_id)) & Exists(second_member)

@@ -53,7 +53,9 @@ def discover_resources(request: Request) -> HttpResponse:
     if request.headers.get("HX-Request") == "true":
         return render(request, "getting_started/_places.html", {"form": form, "role": role})
     if form.resources:
-        messages.info(request, "Enter the token once more when you have chosen: it is kept nowhere until then.")
+        messages.info(
+            request, "Select a resource and enter the token again. The token is not stored until you connect."
+        )
     return _render_start_page(request, **{_get_form_key(role): form})
 
 
@@ -81,7 +83,7 @@ def create_targets(request: Request) -> HttpResponse:
     environment = resolve_reference(environments, request, "environment", pk=request.POST.get("environment", ""))
     references = request.POST.getlist("releases")
     if not references:
-        raise InvalidInputError("Choose at least one release that worked. Nothing was changed.", field="releases")
+        raise InvalidInputError("Select at least one known-good release. Nothing was changed.", field="releases")
     hosted_releases.import_releases(environment, references, by=request.person)
     return redirect("getting_started:start")
 
@@ -110,11 +112,11 @@ def create_approver(request: Request) -> HttpResponse:
 def dry_run(request: Request) -> HttpResponse:
     """Show what a rollback would do now. Reads from providers but changes nothing."""
     may(request.person, ADMINISTER).raise_if_denied()
-    trial = first_dry_run.plan_first_rollback(request.person)
-    if trial is None:
-        messages.info(request, "Nothing can be rolled back yet, so there is nothing to try.")
+    simulation = first_dry_run.plan_first_rollback(request.person)
+    if simulation is None:
+        messages.info(request, "Complete the setup before starting a dry run.")
         return redirect("getting_started:start")
-    return render(request, "getting_started/dry_run.html", {"simulation": trial})
+    return render(request, "getting_started/dry_run.html", {"simulation": simulation})
 
 
 def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
@@ -166,7 +168,7 @@ def _parse_role(request: Request) -> str:
     role = request.POST.get("role", "hosting")
     if role != "hosting" and role not in OPTIONAL_ROLES:
         raise InvalidInputError(
-            "Only a host, feature flags and chat are connected here. Nothing was saved.", field="role"
+            "Invalid connection role: expected hosting, flags or chat. Nothing was saved.", field="role"
         )
     return role
 

@@ -49,10 +49,8 @@ def on_event_recorded(sender: Any, *, kind: str, organisation_id: Any, **kwargs:
 
 def withdraw_all(organisation_id: Any = None) -> int:
     """Withdraw all lapsed votes, optionally in one organisation only, and return the count."""
-    return sum(
-        _lock_and_withdraw(request_id)
-        for request_id in {request_id for _, request_id in _find_lapsed(organisation_id=organisation_id)}
-    )
+    request_ids = {request_id for _, request_id in _find_lapsed(organisation_id=organisation_id)}
+    return sum(_lock_and_withdraw(request_id) for request_id in request_ids)
 
 
 @transaction.atomic
@@ -69,10 +67,8 @@ def withdraw_lapsed_votes(approval_request: Question) -> int:
     votes = list(Vote.objects.filter(pk__in=vote_ids).select_related("person__user", "seat"))
     names_by_role = get_role_names(approval_request.organisation_id)
     for vote in votes:
-        vote.withdrawn_at, vote.withdrawn_because = (
-            database_now(),
-            _get_lapse_reason(vote, approval_request, names_by_role),
-        )
+        vote.withdrawn_at = database_now()
+        vote.withdrawn_because = _get_lapse_reason(vote, approval_request, names_by_role)
         vote.save(update_fields=["withdrawn_at", "withdrawn_because"])
         record_event(
             events.VOTE_LAPSED,
@@ -89,6 +85,7 @@ def withdraw_lapsed_votes(approval_request: Question) -> int:
 
 
 def _find_lapsed(organisation_id: Any = None, request_id: Any = None) -> list[tuple[Any, Any]]:
+    """Return (vote ID, request ID) for each lapsed vote on an open request."""
     with connection.cursor() as cursor:
         cursor.execute(LAPSED_VOTES_SQL, {"organisation": organisation_id, "question": request_id})
         return list(cursor.fetchall())
@@ -100,7 +97,7 @@ def _get_lapse_reason(vote: Vote, approval_request: Question, names_by_role: dic
     if not person.active or person.user is None or not person.user.is_active:
         return f"{person.name} was deactivated"
     if person.pk in vote.seat.substitutes:
-        return f"{person.name} no longer stands in for {role}"
+        return f"{person.name} is no longer a backup approver for {role}"
     if RoleHolding.objects.filter(person=person, role__slug=vote.role).exists():
-        return f"{role} may no longer {PERMISSION_LABELS[approval_request.right]} here"
+        return f"{role} no longer has permission to {PERMISSION_LABELS[approval_request.right]} here"
     return f"{person.name} no longer has that role"

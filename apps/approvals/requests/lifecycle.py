@@ -59,7 +59,7 @@ __all__ = [
 ]  # fmt: skip
 
 DEFAULT_EXPIRES_MINUTES = 60
-NO_APPROVAL_MESSAGE = "Nobody had to approve before."
+NO_APPROVAL_MESSAGE = "No approval was required in advance."
 
 
 def hash_content(content: bytes | Mapping[str, Any]) -> str:
@@ -193,6 +193,7 @@ def _schedule_follow_ups(
     acknowledging_roles: Sequence[str],
     within_minutes: float,
 ) -> None:
+    # An open request escalates; one that was granted without approval must be acknowledged instead.
     if approval_request.state == "open":
         create_levels(approval_request, escalation_policy, now)
     elif acknowledging_roles:

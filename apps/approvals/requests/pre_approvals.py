@@ -25,7 +25,11 @@ def grant_from_pre_approval(approval_request: Question, pre_approval: Question) 
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     if approval_request.state != "open" or approval_request.votes.exists():
-        raise ApplicationError("People are deciding about it already.", code="decided", state=approval_request.state)
+        raise ApplicationError(
+            "Cannot apply the pre-approval because this request is closed or already has decisions.",
+            code="decided",
+            state=approval_request.state,
+        )
     approval_request.beforehand = pre_approval
     approval_request.save(update_fields=["beforehand"])
     close(approval_request, "granted")

@@ -74,13 +74,13 @@ def remind(approval_request: Question, *, by: Person, slot_position: int | None 
     )
     now = database_now()
     if approval_request.state != "open" or now >= approval_request.expires_at:
-        raise ApplicationError("This request is closed, so nobody was reminded.", state=approval_request.state)
+        raise ApplicationError("This request is closed. No reminder was sent.", state=approval_request.state)
     open_slots = _select_open_slots(approval_request, slot_position)
     last_reminded_at = max(get_reminder_times(approval_request).values(), default=None)
     if last_reminded_at and now - last_reminded_at < MIN_REMINDER_INTERVAL:
         retry_after = int((MIN_REMINDER_INTERVAL - (now - last_reminded_at)).total_seconds()) + 1
         raise RateLimitError(
-            f"They were reminded a moment ago. You can remind them again in {retry_after} s.", retry_after=retry_after
+            f"A reminder was sent less than a minute ago. Try again in {retry_after}s.", retry_after=retry_after
         )
     return record_reminder(approval_request, open_slots, by=by)
 
@@ -120,13 +120,14 @@ def _select_open_slots(approval_request: Question, position: int | None) -> list
         return open_slots
     matches = [slot for slot in open_slots if slot.position == position]
     if not matches:
-        raise InvalidInputError("There is no such seat without a vote.", field="seat")
+        raise InvalidInputError("No pending approval found at this position.", field="seat")
     return matches
 
 
 def _format_slot_roles(approval_request: Question, open_slots: Sequence[Seat]) -> str:
     names_by_role = get_role_names(approval_request.organisation_id)
     role_labels = [
-        join_names([names_by_role.get(role, role) for role in slot.roles], "or") or "anybody" for slot in open_slots
+        join_names([names_by_role.get(role, role) for role in slot.roles], "or") or "any approver"
+        for slot in open_slots
     ]
     return join_names(list(dict.fromkeys(role_labels)), "and")

@@ -40,12 +40,12 @@ def get_unsatisfiable_reason(approval_request: Question, slot_roles: Sequence[Se
     if not unfillable_indexes:
         return ""
     roles, names_by_role = slot_roles[unfillable_indexes[0]], get_role_names(approval_request.organisation_id)
-    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "somebody with the right"
+    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "An eligible approver"
     if eligible_ids[unfillable_indexes[0]]:
         return (
-            f"{len(slot_roles)} different people must approve this, and too few could: "
-            f"{role_label} is held by nobody who is "
-            f"not needed for another approval. {_suggest_remedy(approval_request, role_label)}"
+            f"This request requires {len(slot_roles)} different approvers, but too few are available. "
+            f"Everyone who can approve as {role_label} is needed for another approval. "
+            f"{_suggest_remedy(approval_request, role_label)}"
         )
     return f"{_explain_empty_slot(approval_request, roles, role_label)} {_suggest_remedy(approval_request, role_label)}"
 
@@ -55,18 +55,27 @@ def _explain_empty_slot(approval_request: Question, roles: Sequence[str], role_l
     assignments = RoleHolding.objects.filter(organisation_id=approval_request.organisation_id, person__active=True)
     holder_ids = set(assignments.filter(role__slug__in=roles).values_list("person_id", flat=True))
     if not holder_ids:
-        return f"{role_label} must approve this, and nobody has that role."
+        return f"{role_label} must approve this request, but no one has that role."
     if holder_ids == {approval_request.requester_id}:
-        return f"{role_label} must approve this. Only you have that role, and nobody approves their own request."
+        return (
+            f"{role_label} must approve this request. You are the only user with that role, and you cannot "
+            "approve your own request."
+        )
     duplicates = _get_requester_duplicates(approval_request)
     if holder_ids <= {approval_request.requester_id, *duplicates}:
         duplicate_names = ", ".join(
             f"{person.name} ({person.email})" for person in Person.objects.filter(pk__in=holder_ids & duplicates.keys())
         )
-        return f"{role_label} must approve this. Only {duplicate_names} could, who may be you."
+        return (
+            f"{role_label} must approve this request, but the only other accounts with that role may be "
+            f"duplicates of yours: {duplicate_names}."
+        )
     if get_roles_with_permission(approval_request).filter(slug__in=roles).exists():
-        return f"{role_label} must approve this, and nobody with that role can sign in."
-    return f"{role_label} must approve this, but may not {PERMISSION_LABELS[approval_request.right]} here."
+        return f"{role_label} must approve this request, but no user with that role can sign in."
+    return (
+        f"{role_label} must approve this request but does not have permission to "
+        f"{PERMISSION_LABELS[approval_request.right]} here."
+    )
 
 
 def _get_requester_duplicates(approval_request: Question) -> dict[UUID, str]:
@@ -85,13 +94,12 @@ def _suggest_remedy(approval_request: Question, role_label: str) -> str:
         "name"
     )
     administrators = active_people.filter(roles__rights__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
-    existing_approvers = active_people.filter(pk__in=get_eligible_holdings(approval_request, ()).values("person_id"))[
-        :MAX_LISTED_NAMES
-    ]
+    approver_ids = get_eligible_holdings(approval_request, ()).values("person_id")
+    existing_approvers = active_people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"
     example = (
         f", for example to {join_names([person.name for person in existing_approvers], 'or')}"
         if existing_approvers
         else ""
     )
-    return f"{admin_names} can give such a role under People{example}."
+    return f"{admin_names} can assign the role on the Users page{example}."

@@ -1,4 +1,4 @@
-"""Self-approval of requests that need no other approver. The person who starts one must accept each loss."""
+"""Self-approval of requests that need no other approver. The person who starts one must accept any data loss."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from apps.approvals.requests.votes import require_acceptance, require_current_co
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError, PermissionResult, deny
 
-NO_APPROVAL_MESSAGE = "No approval needed: everybody who may propose here can start it."
+NO_APPROVAL_MESSAGE = "No approval needed. Anyone with permission to propose rollbacks here can start this one."
 
 
 def needs_no_approvers(approval_request: Question) -> bool:
@@ -28,9 +28,9 @@ def needs_no_approvers(approval_request: Question) -> bool:
 def may_start(person: Person, approval_request: Question, *, now: datetime) -> PermissionResult:
     """Check whether `person` may start the requested action without other approvers."""
     if not needs_no_approvers(approval_request):
-        return deny("Others must approve this.")
+        return deny("This request requires approval from other users.")
     if approval_request.state != "open" or now >= approval_request.expires_at:
-        return deny("This plan has expired. Update it.")
+        return deny("This plan has expired. Update the plan to continue.")
     return may(person, PROPOSE, approval_request.environment)
 
 

@@ -37,8 +37,8 @@ def translate_vote_errors(approval_request: Question) -> Iterator[None]:
         if sqlstate not in (REJECTED_SQLSTATE, VOTES_MISSING):
             raise
         raise ApplicationError(
-            "An earlier approval stopped counting at this very moment: its person left or lost the role. "
-            "Your vote was not taken. Vote again; the page then names who else must approve.",
+            "Your approval was not recorded because an earlier approver was just deactivated or lost their "
+            "role. Approve again to see which approvals are still required.",
             code="votes_missing",
             state=approval_request.state,
         ) from error

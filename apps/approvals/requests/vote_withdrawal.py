@@ -23,7 +23,7 @@ def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
     )
     vote = Vote.ever.get(pk=vote.pk, question=approval_request)
     if vote.person_id != by.pk:
-        raise ForbiddenError("You can withdraw only your own vote.")
+        raise ForbiddenError("You can only withdraw your own decision.")
     if vote.withdrawn_at:
         return vote
     permission = may_withdraw(vote, approval_request)
@@ -50,8 +50,8 @@ def may_withdraw(vote: Vote, approval_request: Question) -> PermissionResult:
     if approval_request.state == "open" and vote.consumed_at is None:
         return ALLOWED
     return deny(
-        f"This request is already {permissions.STATE_LABELS[approval_request.state]}, so the vote stays. "
-        "Nothing was changed."
+        "You cannot withdraw your decision because this request is already "
+        f"{permissions.STATE_LABELS[approval_request.state]}. Nothing was changed."
     )
 
 
@@ -60,5 +60,5 @@ def get_own_vote(approval_request: Question, person: Person) -> Vote:
     votes = Vote.ever.filter(question=approval_request, person=person)
     vote = votes.filter(withdrawn_at=None).first() or votes.order_by("-withdrawn_at").first()
     if vote is None:
-        raise NotFoundError("There is no such thing here.")
+        raise NotFoundError("You have not approved or rejected this request.")
     return vote

@@ -78,14 +78,14 @@ def vote(
 def _assign_slot(approval_request: Question, by: Person, decision: str, content_hash: str, role: str) -> SlotAssignment:
     """Return the slot and role for the vote, or raise one of the errors listed in `vote`."""
     if decision not in DECISIONS:
-        raise InvalidInputError("A decision is approve or reject.", field="decision")
+        raise InvalidInputError("Invalid decision: expected approve or reject.", field="decision")
     if by.organisation_id == approval_request.organisation_id:
         require_current_content(approval_request, content_hash)
     now = database_now()
     permission, assignment = permissions.resolve_voter_slot(by, approval_request, now=now)
     if assignment and role and not (assignment := permissions.find_slot(by, approval_request, role, now=now)):
         raise ForbiddenError(
-            f"You cannot vote as {role}. Still needed: {permissions.format_needed_roles(approval_request)}."
+            f"You cannot approve or reject as {role}. Waiting for: {permissions.format_needed_roles(approval_request)}."
         )
     if assignment:
         return assignment
@@ -102,7 +102,8 @@ def require_current_content(approval_request: Question, content_hash: str) -> No
     """Raise StaleRequestError unless `content_hash` matches the request."""
     if content_hash != approval_request.content_hash:
         raise StaleRequestError(
-            "The plan changed while you read. Nothing was approved. See the difference, then decide again.",
+            "The plan changed while you were reviewing it. Nothing was approved. Review the changes and "
+            "submit your decision again.",
             plan_hash=approval_request.content_hash,
             state=approval_request.state,
         )
@@ -113,7 +114,7 @@ def require_acceptance(approval_request: Question, accepts: Sequence[str], confi
     unaccepted_losses = [loss for loss in approval_request.losses if loss not in accepts]
     if unaccepted_losses:
         raise InvalidInputError(
-            f"Your approval was not counted. First accept this loss: {unaccepted_losses[0]}",
+            f"Your approval was not recorded. Accept this data loss first: {unaccepted_losses[0]}",
             field="accepts",
             required=unaccepted_losses,
             confirm=approval_request.confirm,
@@ -133,7 +134,7 @@ def _record_vote(approval_request: Question, recorded_vote: Vote, by: Person, *,
         approval_request,
         by=by,
         incident=approval_request.incident_id,
-        role=f"substitute for {role_name}" if is_substitute else role_name,
+        role=f"backup approver for {role_name}" if is_substitute else role_name,
         note=f": “{recorded_vote.note}”" if recorded_vote.note else ".",
         content_hash=approval_request.content_hash,
     )

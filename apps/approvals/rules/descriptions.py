@@ -25,14 +25,12 @@ def describe_rule(rule: Any, names_by_role: Mapping[str, str]) -> str:
 def describe_conditions(rule: Any) -> str:
     """Describe the rule's conditions as the start of a sentence. A rule without conditions always applies."""
     parts = (
-        [join_names([REQUEST_KINDS.get(kind, kind) for kind in rule.kinds], "or")]
-        if rule.kinds
-        else ["Whatever is asked"]
+        [join_names([REQUEST_KINDS.get(kind, kind) for kind in rule.kinds], "or")] if rule.kinds else ["Any request"]
     )
     if rule.severities:
         parts.append(f"at {join_names(rule.severities, 'or')}")
     if rule.procedures:
-        parts.append(f"by {join_names(rule.procedures, 'or')}")
+        parts.append(f"using {join_names(rule.procedures, 'or')}")
     if scope_text := describe_scope(rule):
         parts.append(f"in {scope_text}")
     if rule.impacts:
@@ -42,7 +40,8 @@ def describe_conditions(rule: Any) -> str:
 
 def describe_scope(rule: Any) -> str:
     """Describe where the rule applies, or return "" if it applies everywhere."""
-    parts = [str(rule.environment)] if rule.environment else [str(rule.service)] if rule.service else []
+    target = rule.environment or rule.service
+    parts = [str(target)] if target else []
     if rule.environment_kinds:
         parts.append(join_names(rule.environment_kinds, "or"))
     return ", ".join(parts)

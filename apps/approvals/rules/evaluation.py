@@ -28,6 +28,8 @@ from apps.approvals.rules.vocabulary import is_additive
 
 DEFAULT_EXPIRES_MINUTES = 60
 DEFAULT_DUE_MINUTES = 5
+# Policy names are stored with each request and compared on re-evaluation (see `get_effective_terms`), so rewording one
+# makes open requests look outdated.
 AUTOMATIC_ROLLBACK_POLICY_NAME = "An automatic rollback always needs an approval"
 SECOND_PERSON_POLICY_NAME = "What changes production needs a second person"
 
@@ -170,7 +172,7 @@ def evaluate_policy(
 
     `organisation` is an Organisation or its ID, `procedure` a playbook slug, and `impacts` are keys of `IMPACTS`. Pass
     the target as `environment`, or several as `environments`. `right` is the permission that voters need if
-    `subject_policy` decides. If no rule matches, no approval is needed.
+    `otherwise`, the subject's own policy, decides. If no rule matches, no approval is needed.
     """
     all_environments = (*environments, *([environment] if environment else []))
     scopes = tuple(scope for target in all_environments for scope in get_environment_scopes(target))
@@ -229,6 +231,7 @@ def _select_with_minimums(
     subject_policy: SubjectPolicy | None,
     get_approver_roles: Callable[[str, str], list[str]],
 ) -> RuleSelection | None:
+    # Select among the matching rules first, then add the built-in minimums for production if they are not met.
     candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
     if subject_policy:
         candidates.append(subject_policy.to_candidate())
@@ -240,9 +243,8 @@ def _select_with_minimums(
     )
     if situation.elevated_permission and not has_primary_approvers:
         additive_roles = {role for rule in rules if is_additive(rule.impacts) for role in rule.demand.get("all_of", [])}
-        primary_roles = [
-            role for role in roles if role.slug not in additive_roles
-        ]  # additive approvers alone are not enough
+        # Additive approvers alone are not enough.
+        primary_roles = [role for role in roles if role.slug not in additive_roles]
         selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
     has_approvers = selection is not None and expand_slots(selection.demand)
     if (

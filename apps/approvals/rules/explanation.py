@@ -8,7 +8,7 @@ from typing import Any
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, merge_requirements, rank_requirement
 from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers, join_names
 
-NO_RULE_MESSAGE = "No approval needed: no rule here asks for it"
+NO_RULE_MESSAGE = "No approval needed: no rule requires one"
 MAX_LISTED_RULES = 2  # the page lists them all
 
 
@@ -22,14 +22,14 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     ]
     if selection.retained:
         clauses.append(
-            f"“{selection.retained.name}” asks for {format_approvers(selection.retained.demand, names_by_role)} as well"
+            f"“{selection.retained.name}” also requires {format_approvers(selection.retained.demand, names_by_role)}"
         )
     if selection.overridden:
-        clauses.append(f"it overrides {_format_rule_names(selection.overridden)}")
+        clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")
     if selection.insufficient_for_restore:
-        clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} does not suffice for a restore")
+        clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} is not sufficient for a restore")
     clauses += [
-        f"{format_approvers(candidate.demand, names_by_role)} as well (“{candidate.name}”)"
+        f"“{candidate.name}” also requires {format_approvers(candidate.demand, names_by_role)}"
         for candidate in selection.additive_rules
     ]
     differing_rules = [
@@ -40,12 +40,12 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     if weaker_rules := [
         candidate for candidate in differing_rules if rank_requirement(candidate) < rank_requirement(winner)
     ]:
-        clauses.append(f"it is stricter than {_format_rule_names(weaker_rules)}")
+        clauses.append(f"this rule is stricter than {_format_rule_names(weaker_rules)}")
     if equal_rules := [
         candidate for candidate in differing_rules if rank_requirement(candidate) == rank_requirement(winner)
     ]:
-        clauses.append(f"{_format_rule_names(equal_rules)} {'is' if len(equal_rules) == 1 else 'are'} just as strict")
-    return f"{', and '.join(clauses)}." if len(clauses) < 3 else f"{'; '.join(clauses)}."
+        clauses.append(f"{_format_rule_names(equal_rules)} {'is' if len(equal_rules) == 1 else 'are'} equally strict")
+    return f"{'; '.join(clauses)}."
 
 
 def _get_combined_requirement(selection: RuleSelection) -> Mapping[str, Any]:
@@ -59,9 +59,8 @@ def _get_combined_requirement(selection: RuleSelection) -> Mapping[str, Any]:
 
 def _describe_winner(winner: RuleCandidate) -> str:
     severity_text = f"at {join_names(list(winner.severities), 'and')}" if winner.severities else "at any severity"
-    if winner.is_subject_policy:
-        return f"“{winner.name}” {'asks for it' if winner.requires_approval else 'says so'}"
-    return f"“{winner.name}” {'asks for it' if winner.requires_approval else 'says so'} {severity_text}"
+    source_text = f"{'required' if winner.requires_approval else 'allowed'} by “{winner.name}”"
+    return source_text if winner.is_subject_policy else f"{source_text} {severity_text}"
 
 
 def _format_rule_names(candidates: Sequence[RuleCandidate]) -> str:

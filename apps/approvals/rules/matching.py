@@ -91,13 +91,13 @@ class Situation:
         impacts = frozenset(payload["impacts"])
         changes_production = payload.get("changes_production", False)  # missing in older requests
         return cls(
-            payload["kind"],
-            payload["severity"],
-            payload["procedure"],
-            scopes,
-            impacts,
-            payload["right"],
-            changes_production,
+            kind=payload["kind"],
+            severity=payload["severity"],
+            procedure=payload["procedure"],
+            scopes=scopes,
+            impacts=impacts,
+            right=payload["right"],
+            changes_production=changes_production,
         )
 
 

@@ -91,6 +91,7 @@ def _get_service_id(rule: Any) -> Any:
 
 
 def _get_outcome(rule: Any) -> tuple[Any, ...]:
-    return sorted(map(sorted, expand_slots(rule.demand))), sorted(rule.told_after) if not expand_slots(
-        rule.demand
-    ) else []
+    """Return a comparable summary of whom the rule involves: its approvers or, if it has none, who must acknowledge."""
+    slots = expand_slots(rule.demand)
+    acknowledging_roles = [] if slots else sorted(rule.told_after)
+    return sorted(map(sorted, slots)), acknowledging_roles

@@ -107,10 +107,8 @@ def strictness_key(candidate: RuleCandidate) -> tuple[Any, ...]:
 def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
     """Select the deciding rule among the matching candidates, or return None. Input order is irrelevant."""
     if single_operator_rule := next((candidate for candidate in candidates if candidate.is_single_operator), None):
-        return RuleSelection(
-            single_operator_rule,
-            _sort_strictest_first([candidate for candidate in candidates if candidate is not single_operator_rule]),
-        )
+        other_rules = [candidate for candidate in candidates if candidate is not single_operator_rule]
+        return RuleSelection(winner=single_operator_rule, overridden=_sort_strictest_first(other_rules))
     additive_rules = [candidate for candidate in candidates if candidate.is_additive and candidate.requires_approval]
     primary_rules = [candidate for candidate in candidates if candidate not in additive_rules]
     contenders = [candidate for candidate in primary_rules if not candidate.fallback] or primary_rules
@@ -138,19 +136,19 @@ def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
     if additive_rules and not winner.requires_approval:  # only the additive rules need approval
         strictest_additive, *other_additive = _sort_strictest_first(additive_rules)
         return RuleSelection(
-            strictest_additive,
-            _sort_strictest_first(overridden),
-            _sort_strictest_first(insufficient),
-            _sort_strictest_first([winner, *less_strict]),
-            tuple(other_additive),
+            winner=strictest_additive,
+            overridden=_sort_strictest_first(overridden),
+            insufficient_for_restore=_sort_strictest_first(insufficient),
+            less_strict=_sort_strictest_first([winner, *less_strict]),
+            additive_rules=tuple(other_additive),
         )
     return RuleSelection(
-        winner,
-        _sort_strictest_first(overridden),
-        _sort_strictest_first(insufficient),
-        _sort_strictest_first(less_strict),
-        _sort_strictest_first(additive_rules),
-        retained,
+        winner=winner,
+        overridden=_sort_strictest_first(overridden),
+        insufficient_for_restore=_sort_strictest_first(insufficient),
+        less_strict=_sort_strictest_first(less_strict),
+        additive_rules=_sort_strictest_first(additive_rules),
+        retained=retained,
     )
 
 

@@ -43,4 +43,4 @@ def _get_referenced(model: Any, field: str, **lookup: Any) -> Any:
 
 
 def _unknown_reference_error(field: str) -> InvalidInputError:
-    return InvalidInputError(f"{field}: there is no such thing here.", code="unknown_reference", field=field)
+    return InvalidInputError(f"{field}: not found.", code="unknown_reference", field=field)

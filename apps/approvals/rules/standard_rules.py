@@ -18,7 +18,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 RESTORE_RULE: Mapping[str, Any] = {  # even at P0 or if the playbook names others
     "name": "Restores",
-    "because": "A restore loses what was written since the backup.",
+    "because": "A restore discards all data written since the backup.",
     "kinds": ["rollback.start"],
     "impacts": [RESTORE],
     "all_of": ["cto"],
@@ -26,7 +26,7 @@ RESTORE_RULE: Mapping[str, Any] = {  # even at P0 or if the playbook names other
 }
 PERSONAL_DATA_RULE: Mapping[str, Any] = {  # in addition to the playbook's approvers
     "name": "Personal data and compliance",
-    "because": "Somebody who knows the law and the data looks at it before anything is changed.",
+    "because": "A data protection specialist must review the rollback before any change is made.",
     "kinds": ["rollback.start"],
     "impacts": [PRIVACY],
     "all_of": ["security-specialist"],

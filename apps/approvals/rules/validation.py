@@ -50,7 +50,7 @@ def clean_rule(organisation_id: Any, rule_input: Mapping[str, Any], roles: Itera
     _require_due_before_expiry(fields)
     if is_additive(fields["impacts"]) and (fields["demand"]["any_of"] or not fields["demand"]["all_of"]):
         raise InvalidInputError(
-            "all_of: this rule adds approvers. List them here and leave “any of” empty.",
+            "all_of: this rule adds approvers to other rules. List its roles here and leave “any of” empty.",
             field="all_of",
         )
     return fields
@@ -73,9 +73,11 @@ def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> d
     needed = rule_input.get("needed")
     needed = 1 if needed is None else needed
     if not 1 <= needed <= MAX_VOTES:
-        raise InvalidInputError(f"needed: give a whole number from 1 to {MAX_VOTES}.", field="needed")
+        raise InvalidInputError(f"needed: must be an integer from 1 to {MAX_VOTES}.", field="needed")
     if needed > 1 and not any_of:
-        raise InvalidInputError("needed: say first out of which roles, in “any of”.", field="needed")
+        raise InvalidInputError(
+            "needed: select the “any of” roles before requiring more than one approval.", field="needed"
+        )
     return {"all_of": all_of, "any_of": any_of, "needed": needed}
 
 
@@ -88,17 +90,23 @@ def _clean_escalation_policy(rule_input: Mapping[str, Any], role_slugs: set[str]
         for level in rule_input.get("ladder") or []
     ]
     if any(not level["minutes"] or not level["roles"] for level in levels):
-        raise InvalidInputError("ladder: each rung says after how many minutes which roles are called.", field="ladder")
+        raise InvalidInputError(
+            "ladder: each escalation level needs a delay in minutes and at least one role.", field="ladder"
+        )
     delays = [level["minutes"] for level in levels]
     if delays != sorted(set(delays)) or len(delays) > MAX_VOTES:
-        raise InvalidInputError("ladder: each rung comes later than the one before it.", field="ladder")
+        raise InvalidInputError(
+            f"ladder: escalation levels must have increasing delays (at most {MAX_VOTES} levels).", field="ladder"
+        )
     return levels
 
 
 def _require_due_before_expiry(fields: Mapping[str, Any]) -> None:
     due_minutes, expires_minutes = fields["due_minutes"], fields["expires_minutes"]
     if due_minutes and expires_minutes and due_minutes > expires_minutes:
-        raise InvalidInputError("due_minutes: the vote must be due before the request expires.", field="due_minutes")
+        raise InvalidInputError(
+            "due_minutes: the due time must not be later than the expiry time.", field="due_minutes"
+        )
 
 
 def _clean_roles(rule_input: Mapping[str, Any], name: str, role_slugs: set[str], *, field: str = "") -> list[str]:
@@ -110,7 +118,7 @@ def _clean_roles(rule_input: Mapping[str, Any], name: str, role_slugs: set[str],
 def _require_known(entries: list[str], valid_entries: Iterable[str], field: str, code: str = "invalid") -> list[str]:
     valid_set = set(valid_entries)
     if unknown_entries := [entry for entry in entries if entry not in valid_set]:
-        raise InvalidInputError(f"{field}: there is no “{unknown_entries[0][:60]}” here.", field=field, code=code)
+        raise InvalidInputError(f"{field}: unknown value “{unknown_entries[0][:60]}”.", field=field, code=code)
     return entries
 
 
@@ -119,21 +127,24 @@ def _clean_string_list(rule_input: Mapping[str, Any], name: str, *, field: str =
     if len(entries) > MAX_LIST_LENGTH or any(
         not entry or not entry.isprintable() or len(entry) > 40 for entry in entries
     ):
-        raise InvalidInputError(f"{field or name}: give a few short words.", field=field or name)
+        raise InvalidInputError(
+            f"{field or name}: expected up to {MAX_LIST_LENGTH} entries of 1 to 40 printable characters each.",
+            field=field or name,
+        )
     return entries
 
 
 def _clean_text(rule_input: Mapping[str, Any], name: str, max_length: int, *, allow_empty: bool = False) -> str:
     text = (rule_input.get(name) or "").strip()
     if not text and not allow_empty:
-        raise InvalidInputError(f"{name}: give the rule a name that says what it is for.", field=name)
+        raise InvalidInputError(f"{name}: enter a name for the rule.", field=name)
     if len(text) > max_length or not text.isprintable():
-        raise InvalidInputError(f"{name}: give plain text of at most {max_length} characters.", field=name)
+        raise InvalidInputError(f"{name}: must be a single line of at most {max_length} characters.", field=name)
     return text
 
 
 def _clean_minutes(rule_input: Mapping[str, Any], name: str, *, field: str = "") -> int | None:
     minutes = rule_input.get(name)
     if minutes is not None and not 1 <= minutes <= MAX_MINUTES:
-        raise InvalidInputError(f"{field or name}: give minutes from 1 to {MAX_MINUTES}.", field=field or name)
+        raise InvalidInputError(f"{field or name}: must be between 1 and {MAX_MINUTES} minutes.", field=field or name)
     return minutes

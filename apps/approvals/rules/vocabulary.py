@@ -6,17 +6,17 @@ from collections.abc import Iterable
 
 REQUEST_KINDS: dict[str, str] = {
     "rollback.start": "Start a rollback",
-    "rollback.step": "Let a step of a rollback begin",
-    "rollback.skip": "Leave a step out",
-    "rollback.adopt": "Take a step as done",
-    "rollback.retry": "Send a step again",
-    "rollback.resume": "Continue after a long pause",
-    "hotfix.gate": "Let a hotfix continue",
+    "rollback.step": "Start a rollback step",
+    "rollback.skip": "Skip a step",
+    "rollback.adopt": "Mark a step as done",
+    "rollback.retry": "Retry a step",
+    "rollback.resume": "Resume after a long pause",
+    "hotfix.gate": "Continue a hotfix",
     "playbook.publish": "Publish a playbook",
     "message.external": "Send a message to customers",
-    "freeze.lift": "Allow again what was stopped",
-    "deployment.redeploy": "Deploy again after a rollback",
-    "control.change": "Loosen an approval rule",
+    "freeze.lift": "Lift a freeze",
+    "deployment.redeploy": "Redeploy after a rollback",
+    "control.change": "Weaken an approval control",
 }
 
 SEVERITIES = ("P0", "P1", "P2", "P3")
@@ -39,11 +39,11 @@ MANY_USERS = "many_users"
 PRIVACY = "privacy"
 
 IMPACTS: dict[str, str] = {
-    RESTORE: "it restores or changes a database",
-    DESTRUCTIVE: "one of its steps destroys something",
-    DATA_LOSS: "something is lost for good",
-    EXTERNALLY_VISIBLE: "customers see the incident",
-    MANY_USERS: "more than half of the users are affected",
+    RESTORE: "a database is restored or modified",
+    DESTRUCTIVE: "a step is destructive",
+    DATA_LOSS: "data is permanently lost",
+    EXTERNALLY_VISIBLE: "the incident is visible to customers",
+    MANY_USERS: "more than half of users are affected",
     PRIVACY: "personal data or compliance is at risk",
 }
 

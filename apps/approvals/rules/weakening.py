@@ -81,6 +81,7 @@ def _iter_situations(rules: Sequence[Any], changed_rules: Sequence[Any]) -> Iter
 
 
 def _list_scopes(rules: Iterable[Any]) -> list[EnvironmentScope]:
+    """Return every combination of environment, service and kind that the rules name, plus ones that they do not."""
     kinds = {PRODUCTION, UNMATCHED} | {kind for rule in rules for kind in rule.environment_kinds}
     id_pairs = {(UNMATCHED, UNMATCHED)}
     for rule in rules:

@@ -115,7 +115,7 @@ def withdraw_vote(request: Request, pk: UUID) -> HttpResponse:
     """Withdraw the user's own vote. This cannot start anything, so it needs no reauthentication."""
     approval_request = get_approval_request(request, pk)
     lifecycle.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
-    messages.info(request, "Your vote was withdrawn. You can vote again.")
+    messages.info(request, "Your decision was withdrawn. You can approve or reject again.")
     return redirect(reverse("approvals:question", args=[approval_request.pk]))
 
 
@@ -124,7 +124,7 @@ def withdraw_control_change(request: Request, pk: UUID) -> HttpResponse:
     """Withdraw the user's own control change before it is approved."""
     approval_request = get_approval_request(request, pk)
     control_changes.withdraw(approval_request, by=request.person)
-    messages.info(request, "Withdrawn. Nothing was changed.")
+    messages.info(request, "Request withdrawn. Nothing was changed.")
     return redirect(reverse("approvals:question", args=[approval_request.pk]))
 
 
@@ -134,15 +134,15 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     raw_position = request.POST.get("seat", "")
     if raw_position and not (raw_position.isascii() and raw_position.isdigit() and len(raw_position) < 4):
-        raise InvalidInputError("There is no such seat without a vote.", field="seat")
+        raise InvalidInputError("No pending approval found at this position.", field="seat")
     slot_position = int(raw_position) if raw_position else None
     missing_roles = reminders.remind(approval_request, by=request.person, slot_position=slot_position)
     if channels := reminders.list_channels(approval_request, slot_position):
-        messages.info(request, f"Reminder for {missing_roles} is on its way: {join_names(channels, 'and')}.")
+        messages.info(request, f"Sending a reminder to {missing_roles} via {join_names(channels, 'and')}.")
     else:
         warning = reminders.find_unreachable(approval_request)
         advice = warning.text if warning else f"Call {missing_roles}."
-        messages.error(request, f"Nobody was reminded. {advice}")
+        messages.error(request, f"No reminder was sent. {advice}")
     return redirect(approval_request.url)
 
 

@@ -39,33 +39,47 @@ class RuleForm(forms.Form):
     """A rule's conditions and approvers. `rules.validation` reports inconsistent input on the relevant field."""
 
     name = forms.CharField(max_length=200)
-    because = forms.CharField(label="Why there is this rule", max_length=300, required=False)
-    kinds = CheckboxListField("What is asked", REQUEST_KINDS.items(), "None ticked: whatever is asked.")
+    because = forms.CharField(label="Reason", max_length=300, required=False)
+    kinds = CheckboxListField("Request types", REQUEST_KINDS.items(), "Leave empty to match all request types.")
     severities = CheckboxListField(
-        "At which severity", [(severity, severity) for severity in SEVERITIES], "None ticked: at any."
+        "Severities", [(severity, severity) for severity in SEVERITIES], "Leave empty to match all severities."
     )
     procedures = MultiplePickerField(
-        label="By which playbook",
+        label="Playbooks",
         required=False,
         by_value=True,
-        help_text="None chosen: by any. Such a rule wins over severities.",
+        help_text="Leave empty to match all playbooks. Playbook rules take precedence over severity rules.",
     )
-    where = PickerField(label="Where", required=False, empty="Everywhere")
-    environment_kinds = CheckboxListField("In which kind of environment", help_text="None ticked: in any.")
-    impacts = CheckboxListField("If", IMPACTS.items(), "One that holds is enough. None ticked: always.")
-    all_of = CheckboxListField("All of these must approve", help_text="One vote each.")
-    any_of = CheckboxListField("And so many of these")
-    needed = forms.IntegerField(label="How many of them", required=False, min_value=1, max_value=20, initial=1)
-    due_minutes = MinutesField("A vote is due after, minutes", "Then it is overdue, and substitutes can vote.")
-    expires_minutes = MinutesField("The request expires after, minutes", "Empty: what the playbook says, or 60.")
+    where = PickerField(label="Service or environment", required=False, empty="All services")
+    environment_kinds = CheckboxListField("Environment types", help_text="Leave empty to match all environment types.")
+    impacts = CheckboxListField(
+        "Impact conditions",
+        IMPACTS.items(),
+        "The rule applies if any selected condition is met. Leave empty to always apply.",
+    )
+    all_of = CheckboxListField(
+        "Required approvers (all of)", help_text="One approval is required from each selected role."
+    )
+    any_of = CheckboxListField("Required approvers (any of)")
+    needed = forms.IntegerField(
+        label="Approvals required from “any of” roles", required=False, min_value=1, max_value=20, initial=1
+    )
+    due_minutes = MinutesField(
+        "Due after (minutes)", "After this time, the request is overdue and backup approvers can approve."
+    )
+    expires_minutes = MinutesField(
+        "Expires after (minutes)", "Defaults to the playbook's setting, or 60 if it has none."
+    )
     ladder = forms.CharField(
-        label="Whom to call while nobody decides",
+        label="Escalation policy",
         required=False,
         widget=forms.Textarea({"rows": 3}),
-        help_text="A line for each rung: minutes, a colon, roles. For example “10: engineering-manager, cto”.",
+        help_text="One level per line, in the format “minutes: roles”. Example: “10: engineering-manager, cto”.",
     )
-    told_after = CheckboxListField("Who must acknowledge afterwards", help_text="Only where nobody has to approve.")
-    told_within_minutes = MinutesField("Told within, minutes", "Empty: 60.")
+    told_after = CheckboxListField(
+        "Roles that must acknowledge", help_text="Applies only when no approval is required."
+    )
+    told_within_minutes = MinutesField("Acknowledgement deadline (minutes)", "Defaults to 60.")
 
     def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -86,13 +100,18 @@ class RuleForm(forms.Form):
                 for delay, _, roles in lines
             ]
         except ParseError:
-            raise forms.ValidationError("Write each line as minutes, a colon, and roles: “10: cto”.") from None
+            raise forms.ValidationError(
+                "Use the format “minutes: roles” on each line, for example “10: cto”."
+            ) from None
 
     def get_rule_input(self) -> dict[str, Any]:
         """Return the input for `rule_lifecycle`."""
-        scope = self.cleaned_data["where"]
-        service, environment = (scope.service.slug, scope.name) if hasattr(scope, "service") else (scope, "")
-        return {**self.cleaned_data, "service": getattr(service, "slug", service) or "", "environment": environment}
+        scope = self.cleaned_data["where"]  # an environment, a service or None
+        if hasattr(scope, "service"):
+            service_slug, environment_name = scope.service.slug, scope.name
+        else:
+            service_slug, environment_name = scope.slug if scope else "", ""
+        return {**self.cleaned_data, "service": service_slug, "environment": environment_name}
 
 
 def get_rule_initial(rule: Rule) -> dict[str, Any]:
@@ -122,11 +141,13 @@ def get_rule_initial(rule: Rule) -> dict[str, Any]:
 class ApproverPreviewForm(forms.Form):
     """The query of the approver preview. It is submitted in the URL, so it can be bookmarked and shared."""
 
-    kind = forms.ChoiceField(label="What happens", choices=REQUEST_KINDS.items())
+    kind = forms.ChoiceField(label="Request type", choices=REQUEST_KINDS.items())
     severity = forms.ChoiceField(choices=[(severity, severity) for severity in SEVERITIES])
-    procedure = PickerField(label="By", required=False, empty="No playbook in particular", by_value=True)
-    environment = PickerField(label="Where", required=False, empty="No place in particular")
-    impacts = CheckboxListField("And", [(name, label) for name, label in IMPACTS.items() if name in PROCEDURE_IMPACTS])
+    procedure = PickerField(label="Playbook", required=False, empty="No specific playbook", by_value=True)
+    environment = PickerField(label="Environment", required=False, empty="No specific environment")
+    impacts = CheckboxListField(
+        "Impact conditions", [(name, label) for name, label in IMPACTS.items() if name in PROCEDURE_IMPACTS]
+    )
 
     def __init__(self, person: Person, environments: Picker, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

@@ -31,7 +31,8 @@ from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.views.rule_forms import ApproverPreviewForm, RuleForm, get_rule_initial
 
 APPROVAL_REQUIRED_MESSAGE = (
-    "The rules are as they were: they would ask fewer or other people, so one more person has to approve first."
+    "The rules have not changed yet. This change reduces or replaces required approvers, so another user "
+    "must approve it first."
 )
 ACTIVE_RULES = Rule.objects.filter(active=True).select_related("organisation", "service", "environment__service")
 
@@ -73,7 +74,7 @@ def create_rule(request: Request) -> HttpResponse:
         with capture_form_errors(form):
             rule = rule_lifecycle.create_rule(request.organisation, by=request.person, rule_input=form.get_rule_input())
             return _redirect_with_success(
-                request, f"The rule “{rule.name}” holds from now on." if rule else APPROVAL_REQUIRED_MESSAGE
+                request, f"Rule “{rule.name}” created." if rule else APPROVAL_REQUIRED_MESSAGE
             )
     return _render_form(request, form, status=422)
 
@@ -97,7 +98,7 @@ def update_rule(request: Request, pk: UUID) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             rule = rule_lifecycle.change_rule(rule, by=request.person, rule_input=form.get_rule_input())
-            success_message = f"The rule “{rule.name}” is changed, and holds from now on."
+            success_message = f"Rule “{rule.name}” updated."
             return _redirect_with_success(
                 request, APPROVAL_REQUIRED_MESSAGE if list_pending_changes(rule) else success_message
             )
@@ -111,9 +112,7 @@ def retire_rule(request: Request, pk: UUID) -> HttpResponse:
     rule = rest_api.get_or_404(ACTIVE_RULES, request, pk=pk)
     require_recent_sign_in(request, next_url=reverse("rules:rule", args=[rule.pk]))
     rule = rule_lifecycle.retire_rule(rule, by=request.person)
-    return _redirect_with_success(
-        request, APPROVAL_REQUIRED_MESSAGE if rule.active else f"The rule “{rule.name}” decides nothing any more."
-    )
+    return _redirect_with_success(request, APPROVAL_REQUIRED_MESSAGE if rule.active else f"Rule “{rule.name}” retired.")
 
 
 @require_POST
@@ -123,7 +122,7 @@ def enable_solo_mode(request: Request) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("rules:rules"))
     single_operator.enable(request.organisation, by=request.person)
     return _redirect_with_success(
-        request, "You work without a second person from now on. It ends as soon as somebody else takes part."
+        request, "Self-approval enabled. It ends as soon as another user can propose or approve production changes."
     )
 
 

@@ -1,6 +1,6 @@
 """Separation of duties: identifies approvers whose approval is not sufficient by itself.
 
-These are people who caused what a signal requests, and accounts that may be duplicates of the requester or of another
+These are people who triggered an automatic rollback, and accounts that may be duplicates of the requester or of another
 approver. At least one independent approver must approve as well. PostgreSQL enforces the same rule
 (`demand_somebody_else`).
 """
@@ -48,7 +48,7 @@ def get_last_slot_denial_reason(person: Person, approval_request: Question) -> s
     if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
     if person.pk in approval_request.involved:
-        return f"You {approval_request.causes[str(person.pk)]}, so somebody else must approve."
+        return f"You {approval_request.causes[str(person.pk)]}, so another user must approve."
     return _format_duplicate_account_reason(
         approval_request,
         next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs),
@@ -58,12 +58,14 @@ def get_last_slot_denial_reason(person: Person, approval_request: Question) -> s
 
 def _format_duplicate_account_reason(approval_request: Question, other_id: UUID, person: Person) -> str:
     other_person = Person.objects.get(pk=other_id, organisation_id=approval_request.organisation_id)
-    action_text = "asked for this" if other_person.pk == approval_request.requester_id else "has approved this"
+    action_text = (
+        "submitted this request" if other_person.pk == approval_request.requester_id else "approved this request"
+    )
     match_reason = get_cached_duplicates(person)[person.pk, other_person.pk]
     return (
-        f"{other_person.name} ({other_person.email}) {action_text} and may be you: {match_reason}. "
-        "One more person must approve. "
-        "If you are two people, an administrator can say so under People."
+        f"{other_person.name} ({other_person.email}) {action_text} and may be a duplicate of your account: "
+        f"both have {match_reason}. Another user must approve. If you are different people, an administrator "
+        "can confirm that on the Users page."
     )
 
 
@@ -93,8 +95,8 @@ def list_involved_people(approval_request: Question) -> list[dict[str, Any]]:
             "person": people_by_id[first_id].email,
             "name": people_by_id[first_id].name,
             "by": (
-                f"may be the same person as {people_by_id[second_id].name} ({people_by_id[second_id].email}): "
-                f"{MATCH_LABELS[match_reason]}"
+                f"may be a duplicate of {people_by_id[second_id].name} ({people_by_id[second_id].email}): "
+                f"both have {MATCH_LABELS[match_reason]}"
             ),
         }
         for first_id, second_id, match_reason in duplicates
@@ -104,6 +106,7 @@ def list_involved_people(approval_request: Question) -> list[dict[str, Any]]:
 def format_involvement(approval_request: Question) -> str:
     """Describe the involved people for approvers. Return an empty string if only the requester is involved."""
     entries = list_involved_people(approval_request)
+    # `entries` holds the people who caused the request first, then the suspected duplicates.
     other_entries = [
         entry
         for entry in entries[: len(approval_request.involved)]
@@ -113,14 +116,14 @@ def format_involvement(approval_request: Question) -> str:
     if other_entries:
         names_text = join_names([f"{entry['name']} {entry['by']}" for entry in other_entries], "and")
         replan_hint = (
-            f", unless {approval_request.requester.name} plans it again"
+            f", unless {approval_request.requester.name} creates a new plan"
             if approval_request.kind == ROLLBACK_START_KIND
             else ""
         )
-        text = f"{names_text}. Somebody else must approve too{replan_hint}."
+        text = f"{names_text}. Another user must also approve{replan_hint}."
     if duplicates := entries[len(approval_request.involved) :]:
         names_text = " ".join(f"{entry['name']} ({entry['person']}) {entry['by']}." for entry in duplicates)
-        text += f" {names_text}" + (" One more person must approve." if approval_request.state == "open" else "")
+        text += f" {names_text}" + (" An additional approval is required." if approval_request.state == "open" else "")
     return text.strip()
 
 

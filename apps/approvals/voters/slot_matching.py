@@ -22,7 +22,7 @@ def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any],
         organisation_id=organisation_id, role__slug__in=required_roles, person__active=True
     )
     if not holdings.exclude(person=by).exists():
-        raise ApplicationError(f"Nobody else here may approve: {advice}", code="nobody_else")
+        raise ApplicationError(f"No other user can approve this request: {advice}", code="nobody_else")
 
 
 def choose_slot(

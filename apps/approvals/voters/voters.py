@@ -73,7 +73,7 @@ class Voter:
         ):
             return None
         substituted_roles = [slug for slug in slot.roles if slug in self.substitute_roles and role in {"", slug}]
-        return SlotAssignment(slot, substituted_roles[0], True) if substituted_roles else None
+        return SlotAssignment(slot, substituted_roles[0], is_substitute=True) if substituted_roles else None
 
     def is_substitute_for(self, slot: Seat) -> bool:
         """Return True if the voter was a designated substitute when the slot was created, and still is."""
