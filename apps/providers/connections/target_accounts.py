@@ -24,14 +24,15 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
     provider = registry.get_provider(connection.provider)
     access = ConnectionConfig(connection.base_url, connection.settings, {}, connection.name)
     if provider.account_in_credentials:
-        with suppress(
-            credentials.DecryptionError, credentials.EncryptionKeysError
-        ):  # the credentials are unusable for actions too
+        # Credentials that cannot be decrypted cannot be used for actions either.
+        with suppress(credentials.DecryptionError, credentials.EncryptionKeysError):
             access = credentials.load_config(connection)
     try:
         primary, *others = provider.accounts(access) or (None,)
     except Exception:  # freezes rely on this and must hold for any user input
-        logger.exception("What the connection %s acts on cannot be told: all under its address counts.", connection.pk)
+        logger.exception(
+            "Could not determine the target accounts of connection %s; assuming all under its URL.", connection.pk
+        )
         return (Account.from_names(WILDCARD_KIND, connection.base_url or provider.default_base_url),)
     if primary is None:
         return ()
@@ -46,7 +47,7 @@ def get_email_in_use_message(person: Person) -> str:
     for connection in Connection.objects.active_in(person.organisation_id):
         if person.email.lower() in json.dumps(connection.settings, ensure_ascii=False).lower():
             return (
-                f"The connection “{connection.name}” works with the address {person.email}. Nothing was changed. Give "
-                "it another address first."
+                f"The connection “{connection.name}” uses the email address {person.email}. Update the "
+                "connection first. Nothing was changed."
             )
     return ""

@@ -28,16 +28,16 @@ def require_provider(slug: str) -> Provider:
     try:
         return get_registered_provider(slug)
     except UnknownProviderError:
-        raise InvalidInputError("There is no provider of that name.", code="unknown_reference", field="provider")
+        raise InvalidInputError("Unknown provider.", code="unknown_reference", field="provider")
 
 
 def clean_name(name: str) -> str:
     """Return the display name without surrounding whitespace. Raises InvalidInputError."""
     name = _reject_control_characters(name.strip(), "name")
     if not name:
-        raise InvalidInputError("Give the connection a name.", field="name")
+        raise InvalidInputError("Enter a connection name.", field="name")
     if len(name) > MAX_NAME_LENGTH:
-        raise InvalidInputError(f"A name has at most {MAX_NAME_LENGTH} characters.", field="name")
+        raise InvalidInputError(f"The name must be at most {MAX_NAME_LENGTH} characters.", field="name")
     return name
 
 
@@ -47,9 +47,9 @@ def clean_base_url(base_url: str, schemes: Sequence[str] = ("https", "http")) ->
     if not base_url:
         return ""
     if not schemes:
-        raise InvalidInputError("This provider has no address: leave it empty.", field="base_url")
+        raise InvalidInputError("This provider does not use a base URL. Leave the field empty.", field="base_url")
     if len(base_url) > MAX_URL_LENGTH:
-        raise InvalidInputError(f"An address has at most {MAX_URL_LENGTH} characters.", field="base_url")
+        raise InvalidInputError(f"The URL must be at most {MAX_URL_LENGTH} characters.", field="base_url")
     if "://" not in base_url and "https" not in schemes:
         base_url = f"{schemes[0]}://{base_url}"  # mail servers and databases are usually given as a bare host
     try:
@@ -57,7 +57,7 @@ def clean_base_url(base_url: str, schemes: Sequence[str] = ("https", "http")) ->
     except egress_policy.AddressNotAllowedError as error:
         raise InvalidInputError(str(error), code="address_not_allowed", field="base_url")
     if "?" in base_url:
-        raise InvalidInputError("Address not allowed: leave out the part from “?” on.", field="base_url")
+        raise InvalidInputError("The URL must not include a query string.", field="base_url")
     return base_url.rstrip("/")
 
 
@@ -69,14 +69,14 @@ def clean_fields(fields: Sequence[Field], raw_values: Mapping[str, Any], group: 
     fields_by_name = {field.name: field for field in fields}
     for name in raw_values:
         if name not in fields_by_name:
-            raise InvalidInputError(f"“{name}” is not one of the {group} of this provider.", field=f"{group}.{name}")
+            raise InvalidInputError(f"Unknown field “{name}” in this provider's {group}.", field=f"{group}.{name}")
     clean_values = {}
     for name, field in fields_by_name.items():
         value = _clean_value(field, raw_values.get(name), f"{group}.{name}")
         if value is not None:
             clean_values[name] = value
         elif field.required:
-            raise InvalidInputError(f"“{name}” ({field.label}) is missing.", field=f"{group}.{name}")
+            raise InvalidInputError(f"“{name}” ({field.label}) is required.", field=f"{group}.{name}")
     return clean_values
 
 
@@ -84,8 +84,8 @@ def reject_shared_account(provider: Provider, access: ConnectionConfig) -> None:
     """Raise InvalidInputError if a multi-tenant installation would use the portal's own service account."""
     if provider.signs_in_as_portal(access) and Organisation.objects.count() > 1:
         raise InvalidInputError(
-            "Several organisations use this portal, so none of them may use the portal's own service account. Enter an "
-            "address and a token of your own.",
+            "The portal's service account cannot be used when the installation has multiple organisations. "
+            "Enter your own URL and token.",
             field=f"credentials.{provider.credentials[0].name}",
         )
 
@@ -99,10 +99,10 @@ def _clean_value(field: Field, value: Any, field_path: str) -> Any:
     if field.kind == "number" and isinstance(value, int | float) and not isinstance(value, bool):
         value = f"{value}"
     if not isinstance(value, str):
-        raise InvalidInputError(f"“{field.name}” must be a text.", field=field_path)
+        raise InvalidInputError(f"“{field.name}” must be a string.", field=field_path)
     value = _reject_control_characters(value.strip().replace("\r\n", "\n"), field_path)
     if len(value) > MAX_VALUE_LENGTH:
-        raise InvalidInputError(f"“{field.name}” has more than {MAX_VALUE_LENGTH} characters.", field=field_path)
+        raise InvalidInputError(f"“{field.name}” must be at most {MAX_VALUE_LENGTH} characters.", field=field_path)
     if value and field.kind in VALIDATORS_BY_KIND:
         VALIDATORS_BY_KIND[field.kind](field, value, field_path)
     return value or None
@@ -123,7 +123,7 @@ def _validate_email_field(field: Field, value: str, field_path: str) -> None:
         validate_email(value)
     except ValidationError:
         raise InvalidInputError(
-            f"“{field.name}” must be a mail address, such as oncall@example.com.", field=field_path
+            f"“{field.name}” must be a valid email address, such as oncall@example.com.", field=field_path
         ) from None
 
 
@@ -149,7 +149,7 @@ def _clean_json(value: Any, field_path: str) -> dict[str, str]:
     if not isinstance(value, dict) or not all(
         isinstance(key, str) and isinstance(entry, str) for key, entry in value.items()
     ):
-        raise InvalidInputError("This must be an object of names and texts.", field=field_path)
+        raise InvalidInputError("Enter a JSON object with string values.", field=field_path)
     return {
         _reject_control_characters(name.strip(), field_path): _reject_control_characters(text.strip(), field_path)
         for name, text in value.items()
@@ -159,5 +159,5 @@ def _clean_json(value: Any, field_path: str) -> dict[str, str]:
 def _reject_control_characters(text: str, field_path: str) -> str:
     """Reject control characters and surrogates: no provider accepts them and Postgres cannot store some."""
     if any(unicodedata.category(character) in ("Cc", "Cs") for character in text if character not in "\n\t"):
-        raise InvalidInputError("This holds a control character, which cannot be stored.", field=field_path)
+        raise InvalidInputError("Control characters are not allowed.", field=field_path)
     return text

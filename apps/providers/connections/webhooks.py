@@ -70,6 +70,7 @@ def receive(slug: str, connection_id: str, headers: Mapping[str, str], body: byt
 
     Signature and rate limit errors are raised before anything is stored; InvalidPayloadError after the raw body is.
     """
+    # Unsigned probes, such as Slack's SSL check, get an empty reply and are not stored.
     if (scheme := _get_scheme(slug)) and scheme.is_courtesy(body):
         return DeliveryResult(is_new=False, reply="")
     connection, scheme = _authenticate(slug, connection_id, headers, body)
@@ -108,7 +109,7 @@ def _enforce_rate_limit(connection: Connection) -> None:
     if delivery_count > MAX_DELIVERIES_PER_WINDOW:
         retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
         raise RateLimitError(
-            f"More than {MAX_DELIVERIES_PER_WINDOW} deliveries in a minute. Send again in {retry_after} s.",
+            f"Rate limit of {MAX_DELIVERIES_PER_WINDOW} deliveries per minute exceeded. Retry in {retry_after}s.",
             retry_after=retry_after,
         )
 
@@ -169,7 +170,7 @@ def _get_webhook_secret(connection: Connection | None, credential_name: str) -> 
             else credentials.decrypt(_get_decoy_token(), "decoy")
         )
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
-        logger.warning("A webhook could not be verified: %s", error)
+        logger.warning("Webhook verification failed: %s", error)
         decrypted = {}
     return decrypted.get(credential_name) or secrets.token_hex(32)
 

@@ -36,7 +36,7 @@ class MinuteStats:
     @property
     def unique_users(self) -> int:
         """The number of distinct users."""
-        return -(-self.requests // REQUESTS_PER_USER)
+        return -(-self.requests // REQUESTS_PER_USER)  # ceiling division
 
     @property
     def failed_sessions(self) -> int:
@@ -52,7 +52,8 @@ def iter_minutes(
     Times are in epoch seconds. `include_partial` adds the elapsed part of the current minute.
     """
     now = world.now()
-    for start in range(int(-(-since // MINUTE) * MINUTE), int(min(until, now)) + 1, MINUTE):
+    first_minute = int(-(-since // MINUTE) * MINUTE)  # round up to a whole minute
+    for start in range(first_minute, int(min(until, now)) + 1, MINUTE):
         elapsed_fraction = min(1.0, (now - start) / MINUTE)
         if (
             start < until
@@ -71,9 +72,8 @@ def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float
         error_percent, p95 = override["percent"], override["p95_ms"] or p95
     requests = int((BASE_REQUESTS_PER_MINUTE + _deterministic_noise(slug, start, "requests") * 40) * elapsed_fraction)
     failures = round(requests * error_percent / 100)
-    return MinuteStats(
-        start, requests, failures, round(p95 * (0.97 + 0.06 * _deterministic_noise(slug, start, "p95")), 1)
-    )
+    p95_jitter = 0.97 + 0.06 * _deterministic_noise(slug, start, "p95")  # ±3%
+    return MinuteStats(start, requests, failures, round(p95 * p95_jitter, 1))
 
 
 def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
@@ -89,7 +89,7 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
     return {
         "status": "firing" if firing else "resolved",
         "labels": labels,
-        "annotations": {"summary": "More than 5 % of requests fail"},
+        "annotations": {"summary": "Error rate above 5%"},
         "startsAt": _format_timestamp(_find_streak_start(failing_minutes) if failing_minutes else now - HOUR),
         "endsAt": "0001-01-01T00:00:00Z"
         if firing

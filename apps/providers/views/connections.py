@@ -98,7 +98,7 @@ def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
     form = ReplaceCredentialsForm(connection, request.POST)
     if form.is_valid() and form.replace(request.person):
         lifecycle.check(connection, by=request.person)
-        messages.success(request, "The new credentials are in use.")
+        messages.success(request, "Credentials updated.")
         return redirect("providers:connection", connection.pk)
     return render(request, "providers/connection.html", build_detail_context(request, connection, form), status=422)
 
@@ -126,7 +126,7 @@ def remove_connection(request: Request, connection_id: str) -> HttpResponse:
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
     require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]))
     lifecycle.remove(connection, by=request.person)
-    messages.success(request, f"“{connection.name}” is removed. Revoke its token at the provider as well.")
+    messages.success(request, f"“{connection.name}” removed. Also revoke its token with the provider.")
     return redirect("providers:connections")
 
 
@@ -175,13 +175,13 @@ def _get_provider_or_404(slug: str) -> Provider:
         raise Http404 from None
 
 
-OTHER_CATEGORY = "Anything else"
+OTHER_CATEGORY = "Other"
 
 
 MAX_SPECIALISED_ROLES = 3  # a provider with more roles is general-purpose
 
 
-CATEGORY_TITLES = {"flags": "Feature flags", "status": "Status page", "identity": "Users and sign-in"}
+CATEGORY_TITLES = {"flags": "Feature flags", "status": "Status page", "identity": "Identity and sign-in"}
 
 
 @dataclass(frozen=True)

@@ -67,7 +67,7 @@ class ReplaceCredentialsForm(CredentialsForm):
             self.fields[f"credentials_{field_spec.name}"].required = False
             if not field_spec.required:
                 self.fields[f"remove_{field_spec.name}"] = forms.BooleanField(
-                    label=f"Remove the old one: {field_spec.label}", required=False
+                    label=f"Remove stored value: {field_spec.label}", required=False
                 )
         self.order_fields(
             [
@@ -86,7 +86,7 @@ class ReplaceCredentialsForm(CredentialsForm):
             and not has_removals
             and not self.get_entered_values("credentials", self.provider.credentials)
         ):
-            raise forms.ValidationError("Nothing was entered, so nothing was changed.")
+            raise forms.ValidationError("Enter at least one credential. Nothing was changed.")
 
     def replace(self, by: Person) -> Connection | None:
         """Replace the credentials. On failure, add the errors to the form and return None."""
@@ -103,7 +103,7 @@ class ReplaceCredentialsForm(CredentialsForm):
 class ConnectionForm(CredentialsForm):
     """Creates a connection to a provider."""
 
-    name = forms.CharField(max_length=120, help_text="How people here call it, for example “Vercel portal”.")
+    name = forms.CharField(max_length=120, help_text="A display name, for example “Vercel portal”.")
     field_order = ("name",)
 
     def __init__(self, provider: Provider, *args: Any, **kwargs: Any) -> None:
@@ -112,7 +112,7 @@ class ConnectionForm(CredentialsForm):
             self.fields[f"settings_{field_spec.name}"] = _build_connection_field(field_spec)
         if provider.address_schemes:
             self.fields["base_url"] = forms.CharField(
-                label="Address",
+                label="Base URL",
                 required=provider.address_required and not provider.default_base_url,
                 max_length=500,
                 help_text=_get_url_help_text(provider),
@@ -138,8 +138,8 @@ class ConnectionForm(CredentialsForm):
 
 def _get_url_help_text(provider: Provider) -> str:
     if provider.default_base_url:
-        return f"Leave empty for {provider.default_base_url}."
-    return f"Such as {provider.address_example}." if provider.address_example else ""
+        return f"Leave empty to use {provider.default_base_url}."
+    return f"For example, {provider.address_example}." if provider.address_example else ""
 
 
 class EditConnectionForm(ConnectionForm):
@@ -175,7 +175,7 @@ class HeadersField(forms.CharField):
         try:
             return json.loads(text)
         except (ValueError, RecursionError):
-            raise forms.ValidationError("This is not JSON. Write it like {“Authorization”: “Bearer …”}.")
+            raise forms.ValidationError('Invalid JSON. Example: {"Authorization": "Bearer …"}.')
 
 
 class SecretTextarea(forms.Textarea):
@@ -194,7 +194,7 @@ def _build_connection_field(field_spec: Field, *, secret: bool = False) -> forms
         "help_text": field_spec.help,
     }
     if field_spec.kind == "choice":
-        blank_choice = ("", "Choose" if field_spec.required else "Not said")
+        blank_choice = ("", "Select an option" if field_spec.required else "Not set")
         return forms.ChoiceField(
             **field_kwargs, choices=[blank_choice, *((choice, choice) for choice in field_spec.choices)]
         )
@@ -249,10 +249,10 @@ def bind_check_form(provider: Provider, post_data: Any) -> CheckForm:
     try:
         return CheckForm(provider.declared_check(name), post_data)
     except KeyError:
-        raise InvalidInputError(f"{provider.name} has no check of that name.", field="check") from None
+        raise InvalidInputError(f"Unknown {provider.name} check.", field="check") from None
 
 
-YES_NO_CHOICES = (("", "Not said"), ("true", "Yes"), ("false", "No"))
+YES_NO_CHOICES = (("", "Not set"), ("true", "Yes"), ("false", "No"))
 
 
 class NumberField(forms.FloatField):
@@ -290,7 +290,7 @@ class JsonField(forms.CharField):
         try:
             return json.loads(text)
         except (ValueError, RecursionError):
-            raise forms.ValidationError("This is not JSON. Write it like {“name”: “value”}.")
+            raise forms.ValidationError('Invalid JSON. Example: {"name": "value"}.')
 
 
 def build_parameter_field(parameter: Parameter, initial: Any = None) -> forms.Field:
@@ -310,7 +310,7 @@ def build_parameter_field(parameter: Parameter, initial: Any = None) -> forms.Fi
         )
     if parameter.kind == "choice":
         return forms.ChoiceField(
-            **field_kwargs, choices=[("", "Choose"), *((choice, choice) for choice in parameter.choices)]
+            **field_kwargs, choices=[("", "Select an option"), *((choice, choice) for choice in parameter.choices)]
         )
     if parameter.kind == "list":
         return LinesField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}))

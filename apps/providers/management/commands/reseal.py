@@ -12,7 +12,7 @@ from apps.providers.connections.credentials import EncryptionKeysError
 class Command(BaseCommand):
     """Rotates stored credentials to the latest encryption key."""
 
-    help = "Seal every stored credential with the newest key of ENCRYPTION_KEYS. Safe to interrupt and to repeat."
+    help = "Re-encrypt all stored credentials with the newest key in ENCRYPTION_KEYS. Safe to interrupt and rerun."
     requires_system_checks = []  # skipped: loading every URL pattern is slow
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -23,10 +23,10 @@ class Command(BaseCommand):
         except EncryptionKeysError as error:
             raise CommandError(f"{error} Nothing was changed.") from None
         self.stdout.write(
-            f"Sealed {rotated_count} with the newest key; {key_status.current_count} are sealed with it now."
+            f"Re-encrypted {rotated_count} credentials; {key_status.current_count} now use the newest key."
         )
         for name in key_status.lost:
-            self.stderr.write(f"No key opens {name}. It was left as it is: put its key back, or enter it again.")
+            self.stderr.write(f"Could not decrypt {name} with any key; skipped. Restore its key or re-enter the value.")
         if not (key_status.outdated_count or key_status.lost):
-            self.stdout.write("Nothing needs an older key. Take the others out of ENCRYPTION_KEYS, and start again.")
+            self.stdout.write("Older keys are no longer in use. Remove them from ENCRYPTION_KEYS and restart.")
         sys.exit(1 if key_status.lost else 0)

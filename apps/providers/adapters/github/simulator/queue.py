@@ -51,7 +51,7 @@ def _serialize_result(pull: Pull, status: str) -> dict[str, Any]:
         return {"status": status, "details": {"message": "Added to the merge queue."}}
     details = {"uuid": _get_merge_uuid(pull), "merge_method": "default", "merge_action": "default"}
     pending_details = {
-        "message": "The merge is under way.",
+        "message": "The merge is in progress.",
         "expected_head_sha": pull["head_sha"],
         "bypass_rules": False,
     }
