@@ -28,7 +28,9 @@ class NewConnection(rest_api.Body):
 
     name: str
     provider: str
-    base_url: str = Field("", description="Replaces scheme, host and port; its path prefix is kept.")
+    base_url: str = Field(
+        "", description="Custom API URL. Overrides the scheme, host and port; any path prefix is kept."
+    )
     settings: dict[str, Any] = Field(default_factory=dict)
     credentials: dict[str, Any] = Field(default_factory=dict)
 
@@ -83,9 +85,11 @@ class ExaminationAnswer(Schema):
     holds: bool | None
     message: str
     readings: list[ReadingAnswer]
-    value: float | None = Field(description="What was measured, in `unit`; null where the check does not measure.")
+    value: float | None = Field(
+        description="The measured value, in `unit`. Null if the check does not measure a value."
+    )
     unit: str
-    window_seconds: float | None = Field(description="The window that the value is really of.")
+    window_seconds: float | None = Field(description="The actual time window that the value covers.")
     samples: int | None
     as_of: datetime | None
 
@@ -101,8 +105,8 @@ class ConnectionAnswer(Schema):
     check: CheckAnswer
     created_at: datetime
     html_url: str
-    hook_url: str = Field(description="Where its provider may send signed webhooks; empty when it sends none.")
-    remarks: list[str] = Field(description="Sentences about where it leads, such as to what production uses as well.")
+    hook_url: str = Field(description="URL for the provider's signed webhooks. Empty if the provider sends none.")
+    remarks: list[str] = Field(description="Notes about the target, such as resources shared with production.")
 
 
 class Connections(Schema):
@@ -112,13 +116,13 @@ class Connections(Schema):
     next: str | None
 
 
-@router.get("/providers", response=Providers, by_alias=True, summary="List what can be connected")
+@router.get("/providers", response=Providers, by_alias=True, summary="List providers")
 def list_providers(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Returns the settings, credentials and actions of every provider."""
     return rest_api.paginate_list(request, registry.list_providers(), render=provider_as_json, key="slug")
 
 
-@router.get("/connections", response=Connections, summary="List the connections of the organisation")
+@router.get("/connections", response=Connections, summary="List connections")
 def list_connections(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Ordered oldest first."""
     permissions.may_see(request.actor).raise_if_denied()
@@ -127,7 +131,7 @@ def list_connections(request: Request, listing: Query[rest_api.Listing]) -> dict
     return rest_api.paginate(request, connections, render=lambda connection: connection_as_json(connection, remarks))
 
 
-@router.post("/connections", response={201: ConnectionAnswer}, summary="Connect an account at a provider")
+@router.post("/connections", response={201: ConnectionAnswer}, summary="Create a connection")
 @rest_api.idempotent
 def create_connection(request: Request, body: NewConnection) -> Status:
     """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
@@ -137,14 +141,14 @@ def create_connection(request: Request, body: NewConnection) -> Status:
     return Status(201, connection_as_json(connection))
 
 
-@router.get("/connections/{id}", response=ConnectionAnswer, summary="One connection")
+@router.get("/connections/{id}", response=ConnectionAnswer, summary="Get a connection")
 def get_connection(request: Request, id: str) -> dict[str, Any]:
     """Includes the findings of the latest connection check."""
     permissions.may_see(request.actor).raise_if_denied()
     return connection_as_json(rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id))
 
 
-@router.patch("/connections/{id}", response=ConnectionAnswer, summary="Change a connection")
+@router.patch("/connections/{id}", response=ConnectionAnswer, summary="Update a connection")
 def change_connection(request: Request, id: str, body: ConnectionChange) -> dict[str, Any]:
     """Updates the name, URL or settings.
 
@@ -165,7 +169,7 @@ def delete_connection(request: Request, id: str) -> Status:
     return Status(204, None)
 
 
-@router.post("/connections/{id}/checks", response=CheckAnswer, summary="Check a connection now")
+@router.post("/connections/{id}/checks", response=CheckAnswer, summary="Test a connection")
 def create_check(request: Request, id: str) -> dict[str, Any]:
     """Authenticates and verifies every permission that the actions need. Changes nothing at the provider."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
@@ -173,7 +177,7 @@ def create_check(request: Request, id: str) -> dict[str, Any]:
     return check_as_json(lifecycle.check(connection, by=rest_api.get_actor(request)))
 
 
-@router.post("/connections/{id}/examinations", response=ExaminationAnswer, summary="Ask a provider's check now")
+@router.post("/connections/{id}/examinations", response=ExaminationAnswer, summary="Run a provider check")
 def create_examination(request: Request, id: str, body: NewExamination) -> dict[str, Any]:
     """Runs the same read-only check as a playbook step. The caller and the check are audit-logged."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)

@@ -20,7 +20,7 @@ class FieldAnswer(Schema):
     required: bool
     kind: str
     help: str
-    choices: list[str] = Field(description="What may be entered where `kind` is choice.")
+    choices: list[str] = Field(description="Allowed values when `kind` is `choice`.")
 
 
 class ActionAnswer(Schema):
@@ -30,7 +30,7 @@ class ActionAnswer(Schema):
     title: str
     risk: str
     idempotency: str = Field(alias="class")
-    reversibility: str = Field(description="automatic, by_hand or never; `undo` says how.")
+    reversibility: str = Field(description="One of `automatic`, `by_hand` or `never`. See `undo` for details.")
     undo: str
     interruptible: bool
     usual_seconds: float
@@ -43,7 +43,7 @@ class DeclaredCheckAnswer(Schema):
     name: str
     title: str
     unit: str
-    resolution_seconds: float = Field(description="The finest window that the source can tell.")
+    resolution_seconds: float = Field(description="The smallest time window that the provider supports.")
     params: dict[str, Any]
 
 

@@ -21,6 +21,7 @@ from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
 LIMITS = http_client.Limits(total_seconds=10, max_bytes=262_144)
+# Part of every stored MFA secret's encryption. Changing it makes them undecryptable.
 MFA_ENCRYPTION_CONTEXT = "second factor"
 
 
@@ -38,7 +39,7 @@ class RequestsResponse:
     def raise_for_status(self) -> None:
         """Raise OAuth2Error unless the status is 2xx."""
         if not 200 <= self.status_code < 300:
-            raise OAuth2Error(f"{self._name} answered {self.status_code}.")
+            raise OAuth2Error(f"{self._name} returned HTTP {self.status_code}.")
 
 
 class RequestsSession:
@@ -75,7 +76,7 @@ class RequestsSession:
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
         secrets = (single_sign_on.get_config().client_secret,)
         request = http_client.Request(
-            "The sign-in service", method, url, headers, body, secrets, display_path="sign-in"
+            "The identity provider", method, url, headers, body, secrets, display_path="sign-in"
         )
         try:
             return RequestsResponse(http_client.send(request, LIMITS))
@@ -95,7 +96,7 @@ class SecondFactorAdapter(DefaultMFAAdapter):
 
     error_messages = {
         **DefaultMFAAdapter.error_messages,
-        "incorrect_code": "This is not the code of this moment. Wait for the next one and type it.",
+        "incorrect_code": "Incorrect or expired code. Wait for a new code and try again.",
     }
 
     def encrypt(self, text: str) -> str:

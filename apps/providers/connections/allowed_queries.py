@@ -30,9 +30,10 @@ def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: Ac
     """
     queries = {query.strip() for query in provider.questions(call)}
     if queries and not permissions.may_ask(by, owner):
-        return "You do not have permission to query databases by hand, so the database was not asked."
-    if not queries or queries <= {
-        published_query.strip() for source in _query_sources for published_query in source(owner.organisation_id)
-    }:
+        return "The query was not run because you do not have permission to query databases manually."
+    if not queries:
         return ""
-    return "No published playbook asks this, so the database was not asked. Publish the playbook that does."
+    published_queries = {query.strip() for source in _query_sources for query in source(owner.organisation_id)}
+    if queries <= published_queries:
+        return ""
+    return "The query was not run because it is not in a published playbook. Publish the playbook first."

@@ -29,4 +29,4 @@ def _post_anchor(url: str, body: bytes) -> None:
     except ProviderError as error:
         raise webhooks.DeliveryError(str(error)) from None
     if not response.ok:
-        raise webhooks.DeliveryError(f"{name} answered {response.status}.")
+        raise webhooks.DeliveryError(f"{name} returned HTTP {response.status}.")

@@ -65,7 +65,7 @@ class Request:
         try:
             return int(text) if text else default
         except ValueError:
-            raise MalformedRequestError(f"{name} must be a whole number.") from None
+            raise MalformedRequestError(f"{name} must be an integer.") from None
 
     def bearer_token(self) -> str:
         """Return the token from `Authorization: Bearer …`, or ""."""

@@ -1,6 +1,6 @@
 """The demo world: four organisations, their projects, releases, channels and access tokens.
 
-Ids are constant, so that whoever reads `--describe` once may rely on them. Ages count from the first start.
+IDs are constant, so the output of `--describe` stays valid. Ages are measured from the first start.
 """
 
 from collections.abc import Mapping
@@ -96,7 +96,7 @@ MOTION_MAVERICKS = Organisation(
             "Tom Okafor",
             14 * MINUTE,
             "New share links, signed with key 2",
-            True,
+            broken=True,
         ),
     ),
     flags={
@@ -119,7 +119,7 @@ PARTPULSE = Organisation(
     domains=("partpulse.example",),
     releases=(
         Release("v1.1.0", "dpl_Pp1aZq7R", "1d9e0b4", "Elliot Varga", 38 * DAY, "Job cards as PDF"),
-        Release("v1.1.1", "dpl_Pp2bYw8S", "f2267cd", "Elliot Varga", 21 * DAY, "Fix password reset mail"),
+        Release("v1.1.1", "dpl_Pp2bYw8S", "f2267cd", "Elliot Varga", 21 * DAY, "Fix password reset email"),
         Release("v1.2.0", "dpl_Pp3cXe9T", "83ac5d1", "Elliot Varga", 6 * DAY, "Parts search"),
     ),
     flags={"parts-search": True},
@@ -172,7 +172,7 @@ def get_organisation(slug: str) -> Organisation:
     for candidate in ORGANISATIONS:
         if candidate.slug == slug:
             return candidate
-    raise LookupError(f"No organisation {slug!r} in the demo world.")
+    raise LookupError(f"Demo organisation {slug!r} not found.")
 
 
 def organisation_from_params(params: Mapping[str, Any]) -> Organisation:

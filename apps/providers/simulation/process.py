@@ -109,11 +109,11 @@ class Simulators:
             response = connection.getresponse()
             payload = json.loads(response.read())
         except OSError as error:
-            raise SimulatorProcessError(f"The simulators on port {self.port} do not answer: {error}") from error
+            raise SimulatorProcessError(f"Could not reach the simulators on port {self.port}: {error}") from error
         finally:
             connection.close()
         if response.status != 200:
-            raise SimulatorProcessError(f"The control door refused {path}: {payload}")
+            raise SimulatorProcessError(f"The control API rejected {path}: {payload}")
         return payload
 
     def reset(self) -> None:
@@ -165,7 +165,7 @@ class Simulators:
                 return
         process.wait()
         self._clean_up(process)
-        raise SimulatorProcessError(f"The simulators did not start: {self.read_stderr() or process.returncode}")
+        raise SimulatorProcessError(f"The simulators failed to start: {self.read_stderr() or process.returncode}")
 
     def _clean_up(self, process: "subprocess.Popen[str]") -> None:
         if process.stdout is not None:

@@ -59,7 +59,9 @@ class Routes:
 
 
 def _compile_path(path: str) -> re.Pattern[str]:
+    """Compile a route path to a regex. `{name}` matches one segment, and `{name:path}` one or more."""
     parts: list[Any] = re.split(r"\{(\w+)(:path)?\}", path)
+    # `re.split` returns repeating triples: literal text, parameter name, optional ":path".
     pattern = ""
     for index in range(0, len(parts), 3):
         pattern += re.escape(parts[index])

@@ -37,7 +37,9 @@ def serve(port: int, *, host: str = "127.0.0.1", data_dir: Path | None = None) -
     simulator_by_slug = load_simulators()
     shared_socket = _try_listen(host, port)
     if shared_socket is None:
-        raise StartupError(f"Port {port} on {host} is taken. Nothing was started; choose another with --port.")
+        raise StartupError(
+            f"Could not start the simulators: port {port} on {host} is in use. Use --port to select another port."
+        )
     dedicated_sockets = _bind_following_ports(host, port, len(simulator_by_slug))
     world = World(simulator_by_slug, open_storage(data_dir))
     slug_by_port = dict(zip((_get_port(sock) for sock in dedicated_sockets), simulator_by_slug, strict=True))
@@ -67,8 +69,8 @@ def open_storage(data_dir: Path | None) -> Storage:
     try:
         return Storage(data_dir)
     except (OSError, sqlite3.Error) as error:
-        message = f"The simulators cannot keep their state in {data_dir}: {error}. Nothing was started; "
-        raise StartupError(f"{message}choose another folder with --data-dir.") from error
+        message = f"Could not start the simulators: cannot store state in {data_dir} ({error})."
+        raise StartupError(f"{message} Use --data-dir to select another directory.") from error
 
 
 def _bind_following_ports(host: str, port: int, count: int) -> list[socket.socket]:

@@ -82,6 +82,7 @@ class WebSocketConnection(asyncio.Protocol):
         self._transport.close()
 
     def _handshake(self) -> bool:
+        """Process the HTTP upgrade request. Return True once the connection is open."""
         request_head, separator, remainder = self._buffer.partition(b"\r\n\r\n")
         if not separator:
             if len(request_head) > MAX_HANDSHAKE_BYTES:
@@ -124,6 +125,7 @@ class WebSocketConnection(asyncio.Protocol):
         """Return the next complete frame's opcode and unmasked payload, or None if more bytes are needed."""
         if len(self._buffer) < 2:
             return None
+        # Byte 0 holds the opcode; byte 1 holds the mask bit and a 7-bit length (126 and 127 mean an extended length).
         opcode, masked, length, offset = self._buffer[0] & 15, self._buffer[1] >> 7, self._buffer[1] & 127, 2
         if length > 125:
             length_bytes = 2 if length == 126 else 8
@@ -148,6 +150,7 @@ class WebSocketConnection(asyncio.Protocol):
             )
 
     def _write_frame(self, opcode: int, payload: bytes) -> None:
+        """Write one final, unmasked frame, using the shortest length encoding."""
         length = len(payload)
         if length < 126:
             length_bytes = bytes([length])

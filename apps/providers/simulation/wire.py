@@ -88,7 +88,9 @@ def _corrupt_response(response: Response, fault: Fault) -> Response:
     if fault.kind == "not_json":
         return Response(response.status, b'{"ok": tru', response.headers)
     if fault.kind == "error_body":
-        body = fault.body or json.dumps({"ok": False, "error": {"code": "internal_error", "message": "It broke."}})
+        body = fault.body or json.dumps(
+            {"ok": False, "error": {"code": "internal_error", "message": "Internal server error"}}
+        )
         return Response(200, body.encode(), {"content-type": "application/json"})
     if fault.kind == "gzip_bomb":
         return Response(200, _build_gzip_bomb(), {**response.headers, "content-encoding": "gzip"})

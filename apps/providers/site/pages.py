@@ -21,8 +21,8 @@ def render_home(world: World, current_visit: Visit) -> str:
             rows += f"<td><code>{domain_visit.deployment}</code>"
     body = (
         f'<h1 data-version="{escape(current_visit.version)}">{escape(organisation.name)}</h1>'
-        f"<p>The public site, as a customer sees it. It is served by <b>{escape(current_visit.version)}</b>.</p>"
-        f"<table><tr><th>Address<th>Version<th>Deployment{rows}</table>{_render_share_links(world, current_visit)}"
+        f"<p>Simulated customer-facing site. Live version: <b>{escape(current_visit.version)}</b>.</p>"
+        f"<table><tr><th>Domain<th>Version<th>Deployment{rows}</table>{_render_share_links(world, current_visit)}"
     )
     return render_document(f"{organisation.name}", body, refresh_seconds=REFRESH_SECONDS)
 

@@ -68,7 +68,8 @@ def reject_deploy(world: World, request: Request, step: str = "") -> Response:
     """Reject direct deploys, because only a real Convex backend can run uploaded code."""
     require_deployment(world, request)
     message = (
-        "This simulator runs no code that is uploaded, so nothing can be deployed to it. Start its pipeline instead."
+        "This simulator does not run uploaded code, so direct deploys are not supported. Run the deploy "
+        "pipeline instead."
     )
     return json_response(400, {"code": "NotSimulated", "message": message})
 
@@ -84,7 +85,7 @@ def call_function(world: World, request: Request) -> Response:
     """Call a function by path. `args` is an object, or the list that the JavaScript client sends."""
     body = request.json_object()
     if not isinstance(body.get("path"), str) or "args" not in body:
-        return json_response(400, {"code": "BadJsonBody", "message": "path and args are needed."})
+        return json_response(400, {"code": "BadJsonBody", "message": "path and args are required."})
     args = body["args"][0] if isinstance(body["args"], list) and body["args"] else body["args"] or {}
     try:
         value = _run_function(world, request, body["path"], args)

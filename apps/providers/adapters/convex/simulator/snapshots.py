@@ -62,7 +62,7 @@ def upload_part(world: World, request: Request) -> Response:
     token, part_number = request.query_param("uploadToken"), request.int_query_param("partNumber", 0)
     parts = world.state("convex")["uploads"].get(token)
     if parts is None or not 1 <= part_number < 10_000:
-        raise api_error(400, "InvalidUpload", "There is no such upload, or no such part.")
+        raise api_error(400, "InvalidUpload", "Unknown upload or part.")
     parts[str(part_number)] = b64encode(request.body).decode()
     world.save("convex")
     return json_response(200, f"{token}-{part_number}")
@@ -75,9 +75,9 @@ def finish_upload(world: World, request: Request) -> Response:
     parts = world.state("convex")["uploads"].pop(body.get("uploadToken"), None)
     import_options = body.get("import") or {}
     if parts is None or import_options.get("mode") not in ("requireEmpty", "append", "replace", "replaceAll"):
-        raise api_error(400, "InvalidUpload", "There is no such upload, or no such mode.")
+        raise api_error(400, "InvalidUpload", "Unknown upload or import mode.")
     if body.get("partTokens") != [f"{body['uploadToken']}-{part_number}" for part_number in sorted(map(int, parts))]:
-        raise api_error(400, "InvalidUpload", "The parts are not those that were uploaded.")
+        raise api_error(400, "InvalidUpload", "The part tokens do not match the uploaded parts.")
     content = b"".join(b64decode(parts[part_number]) for part_number in sorted(parts, key=int))
     import_job = {
         "id": f"i17{len(deployment['imports'])}",

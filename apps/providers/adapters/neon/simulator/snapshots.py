@@ -101,7 +101,7 @@ def finalize_restore(world: World, request: Request, project: str, branch: str) 
     project_record = get_project_or_404(world, request, project)
     restored_branch = get_branch_or_404(project_record, branch)
     if restored_branch.get("restores") not in project_record["branches"] or restored_branch["finalized"]:
-        raise api_error(400, "the branch is not a restored one that waits to be finalized")
+        raise api_error(400, "branch is not a restored branch awaiting finalization")
     require_unlocked(world, project_record)
     _replace_branch(
         project_record,

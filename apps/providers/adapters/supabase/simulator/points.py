@@ -22,7 +22,7 @@ def create_restore_point(world: World, request: Request, ref: str) -> Response:
     _require_feature_enabled(world)
     require_active(world, project)
     if name in project["points"]:
-        raise api_error(400, f"A restore point named {name} exists already")
+        raise api_error(400, f"A restore point named {name} already exists")
     settings = world.settings("supabase")
     project["points"][name] = {
         "completes": world.now_ms() + int(settings["point_seconds"] * 1000),

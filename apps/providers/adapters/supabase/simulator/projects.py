@@ -87,7 +87,7 @@ def run_read_only_query(world: World, request: Request, ref: str) -> Response:
         rows = [{"version": version, "name": name} for version, _, name in migrations]
         return json_response(201, [{"found_in": "schema_migrations", "held": row} for row in rows])
     if "pg_postmaster_start_time" not in sql:
-        raise api_error(500, "Failed to run sql query: this simulator knows a few queries only")
+        raise api_error(500, "Failed to run sql query: query not supported by the simulator")
     job = project["restore"]
     started_ms = job["ends"] if job and job["done"] else project["created"]
     return json_response(201, [{"started": started_ms // 1000}])

@@ -71,7 +71,7 @@ def _describe_connection(state: State, organisation: Organisation) -> dict[str, 
 
 def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
     created_ms = int((epoch - PROJECT_AGE) * 1000)
-    history = [{"at": created_ms, "text": "the first tables"}]
+    history = [{"at": created_ms, "text": "initial schema"}]
     for release in organisation.releases:
         if release.state == "PROMOTED":
             released_ms = int((epoch - release.age) * 1000)

@@ -47,7 +47,7 @@ def fail_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
     """Fail the build of a deployment that is not ready yet."""
     deployment = world.state("vercel")["deployments"][params["deployment"]]
     if deployment["state"] == "READY":
-        raise LookupError(f"{deployment['id']} is built already.")
+        raise LookupError(f"Deployment {deployment['id']} is already built.")
     deployment["state"], deployment["ready_at"] = "ERROR", None
     return {"state": "ERROR"}
 
@@ -60,7 +60,7 @@ def switch_production(world: World, params: dict[str, Any]) -> dict[str, Any]:
     state = world.state("vercel")
     project = state["projects"][params["project"]]
     if params["deployment"] not in state["deployments"]:
-        raise LookupError(f"No deployment {params['deployment']!r}.")
+        raise LookupError(f"Deployment {params['deployment']!r} not found.")
     if project["job"]:
         traffic.complete_job(project, world.now_ms())
     for alias in project["aliases"]:

@@ -43,7 +43,7 @@ def approve_stage(world: World, request: Request, name: str) -> Response:
     )
     next_stage = serialize_active_release(world, project)["nextStage"]
     if next_stage is None or body.get("nextStageIndex") != next_stage["index"]:
-        raise VercelApiError(400, "bad_request", "The next stage is another one.")
+        raise VercelApiError(400, "bad_request", "The requested stage is not the next stage.")
     rollout["percent"] = next_stage["targetPercentage"]
     request.record_effect("approve_stage", project=project["id"], percent=rollout["percent"])
     return json_response(200, {"rollingRelease": serialize_active_release(world, project)})
@@ -132,7 +132,7 @@ def _parse_release_request(
             400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."
         )
     if not isinstance(rollout, dict) or body.get("canaryDeploymentId") != rollout["deployment"]:
-        raise VercelApiError(404, "not_found", "No rolling release of this deployment is under way.")
+        raise VercelApiError(404, "not_found", "No rolling release is in progress for this deployment.")
     return project, rollout, body
 
 
