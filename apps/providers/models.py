@@ -8,7 +8,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 
 
 class ConnectionQuerySet(models.QuerySet["Connection"]):
-    """Connections. Removed ones remain, without credentials, because what was sent refers to them."""
+    """Connections. Removed ones remain, without credentials, because past requests refer to them."""
 
     def active_in(self, organisation: Any) -> "ConnectionQuerySet":
         """Return the organisation's connections that have not been removed, ordered by name."""

@@ -55,7 +55,9 @@ def load_plugins() -> Plugins:
         try:
             plugins.providers[entry_point.name] = _load_plugin(entry_point)
         except Exception as error:  # third-party code can raise anything on import
-            logger.exception("Skipped the provider plugin %s (%s).", entry_point.name, entry_point.value)
+            logger.exception(
+                "Failed to load provider plugin %s (%s); skipping it.", entry_point.name, entry_point.value
+            )
             plugins.errors[entry_point.name] = f"{type(error).__name__}: {error}"
     return plugins
 
@@ -70,7 +72,7 @@ def _load_built_in(slug: str) -> Provider:
 
 def _load_plugin(entry_point: EntryPoint) -> Provider:
     if entry_point.name in BUILT_IN_PROVIDERS:
-        raise ValueError(f"The slug {entry_point.name!r} belongs to a built-in provider.")
+        raise ValueError(f"The slug {entry_point.name!r} is reserved by a built-in provider.")
     plugin = entry_point.load()()
     if not isinstance(plugin, Provider) or plugin.slug != entry_point.name:
         raise TypeError(f"{entry_point.value} is not a Provider with the slug {entry_point.name!r}.")

@@ -13,11 +13,13 @@ from .world import World
 
 def main(arguments: list[str] | None = None) -> int:
     """Serve the simulators or print their initial state. Return the exit code."""
-    parser = argparse.ArgumentParser(prog="simulators", description="Serve a simulator of every provider.")
-    parser.add_argument("--port", type=int, default=0, help="0 lets the system choose")
+    parser = argparse.ArgumentParser(prog="simulators", description="Run local simulators for all providers.")
+    parser.add_argument("--port", type=int, default=0, help="port to listen on (0 picks a free port)")
     parser.add_argument("--host", default="127.0.0.1")
-    parser.add_argument("--data-dir", type=Path, default=None, help="keeps state and journal; without it: in memory")
-    parser.add_argument("--describe", action="store_true", help="print the starting world as JSON and end")
+    parser.add_argument(
+        "--data-dir", type=Path, default=None, help="directory for state and journal (default: in memory)"
+    )
+    parser.add_argument("--describe", action="store_true", help="print the initial state as JSON and exit")
     options = parser.parse_args(arguments)
     try:
         if options.describe:

@@ -77,6 +77,7 @@ class SimulatorApp:
         receive: wire.Receive,
         send: wire.Send,
     ) -> tuple[int | None, str]:
+        # Returns (status, outcome). The status is None if the connection was dropped without a response.
         kind = fault.kind if fault else ""
         if fault and kind == "hang_before":
             await wire.hang(receive, fault.seconds)
@@ -115,8 +116,8 @@ class SimulatorApp:
             return Response(307, b"", {"location": fault.location})
         if fault.body:
             return Response(fault.status, fault.body.encode(), {"content-type": "application/json"})
-        refusal = ErrorDetails(fault.status, "Scripted by the control door.", fault.retry_after)
-        return simulator.finalize_response(self.world, request, simulator.error_response(refusal))
+        error = ErrorDetails(fault.status, "Fault injected through the control API.", fault.retry_after)
+        return simulator.finalize_response(self.world, request, simulator.error_response(error))
 
     def _execute_and_commit(self, simulator: Simulator, request: Request, journal_id: int | None) -> Response:
         """Run the handler and commit its effects before returning the response. Reads may get stale state."""
@@ -124,7 +125,7 @@ class SimulatorApp:
         requires_attempt_id = journal_id is not None and self.world.settings(slug)["require_attempt_id"]
         if requires_attempt_id and not request.headers.get("x-attempt-id"):
             return simulator.error_response(
-                ErrorDetails(428, "This simulator is set to refuse changes without X-Attempt-Id.")
+                ErrorDetails(428, "This simulator requires the X-Attempt-Id header on write requests.")
             )
         stale_state = self.faults.get_stale_state(slug, request) if journal_id is None else None
         if stale_state is not None:
@@ -152,16 +153,21 @@ class SimulatorApp:
         except MalformedRequestError as error:
             response = simulator.error_response(ErrorDetails(400, f"Invalid JSON: {error}"))
         except Exception:
-            logger.exception("The simulator of %s broke on %s %s.", simulator.slug, request.method, request.path)
+            logger.exception(
+                "Unhandled exception in the %s simulator for %s %s.", simulator.slug, request.method, request.path
+            )
             self.world.reload()
             request.effects.clear()
-            response = simulator.error_response(ErrorDetails(500, "The simulator itself broke; its log says why."))
+            response = simulator.error_response(
+                ErrorDetails(500, "Internal simulator error. See the simulator log for details.")
+            )
         return simulator.finalize_response(self.world, request, response)
 
     def _dispatch(self, simulator: Simulator, request: Request) -> Response:
         route_match = simulator.routes.find(request.method, request.path)
         if route_match:
-            return route_match[0].handler(self.world, request, **route_match[1])
+            route, path_params = route_match
+            return route.handler(self.world, request, **path_params)
         path_exists = simulator.routes.has_path(request.path)
         return simulator.error_response(
             ErrorDetails(405, "Method not allowed") if path_exists else ErrorDetails(404, "Not Found")

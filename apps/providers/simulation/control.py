@@ -43,15 +43,16 @@ class ControlApi:
         if slug == "":
             return html_response(index.render_index(self.app.world))
         if slug != "_control":
-            return json_response(404, {"error": f"No simulator is called {slug!r}."})
+            return json_response(404, {"error": f"Simulator {slug!r} not found."})
         is_post = request.method == "POST"
         if is_post and not request.headers.get("content-type", "").startswith("application/json"):
-            return json_response(415, {"error": "Send JSON with Content-Type: application/json."})
+            return json_response(415, {"error": "Content-Type must be application/json."})
         route_match = ROUTES.find(request.method, request.path)
         if route_match is None:
-            return json_response(404, {"error": "The control door has no such address."})
+            return json_response(404, {"error": "Control API endpoint not found."})
+        route, path_params = route_match
         try:
-            return json_response(200, route_match[0].handler(self.app, request, **route_match[1]))
+            return json_response(200, route.handler(self.app, request, **path_params))
         except (MalformedRequestError, UnknownFaultError, LookupError, ValueError, TypeError) as error:
             return json_response(422, {"error": str(error)})
 
@@ -132,7 +133,9 @@ def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Any:
     settings = app.world.settings(slug)
     updates = request.json_object()
     if unknown_names := set(updates) - set(settings):
-        raise ValueError(f"{slug} has no setting {sorted(unknown_names)}; it has {sorted(settings)}.")
+        raise ValueError(
+            f"Unknown settings for {slug}: {sorted(unknown_names)}. Available settings: {sorted(settings)}."
+        )
     settings.update(updates)
     app.world.save(slug)
     return settings
@@ -143,7 +146,7 @@ def run_control_action(app: "SimulatorApp", request: Request, slug: str, action:
     """Run a control action and persist the provider's state."""
     actions = app.world.simulators[slug].control_actions
     if action not in actions:
-        raise ValueError(f"{slug} knows no deed {action!r}; it knows {sorted(actions)}.")
+        raise ValueError(f"Unknown control action {action!r} for {slug}. Available actions: {sorted(actions)}.")
     payload = actions[action](app.world, request.json_object())
     app.world.save(slug)
     return payload

@@ -50,7 +50,7 @@ class Fault:
     body: str = ""
     hits: int = 0
     seen: int = 0
-    past: dict[str, Any] | None = field(default=None, repr=False)
+    past: dict[str, Any] | None = field(default=None, repr=False)  # the state that a `stale` rule serves
     past_since: float = 0.0
 
     @classmethod
@@ -61,7 +61,8 @@ class Fault:
         )
         if unknown_fields or rule.get("kind") not in FAULT_KINDS:
             raise UnknownFaultError(
-                f"Unknown: {sorted(unknown_fields) or rule.get('kind')}. Kinds: {', '.join(sorted(FAULT_KINDS))}."
+                f"Unknown fault kind or field: {sorted(unknown_fields) or rule.get('kind')}. Valid kinds: "
+                f"{', '.join(sorted(FAULT_KINDS))}."
             )
         if isinstance(rule.get("retry_after"), int | float):
             rule = {**rule, "retry_after": str(rule["retry_after"])}

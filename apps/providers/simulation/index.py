@@ -26,7 +26,7 @@ def render_document(title: str, body: str, *, refresh_seconds: int = 0) -> str:
 def render_index(world: World) -> str:
     """Render the index page with links to the sites, channels, incidents and journal."""
     sites = "".join(
-        f'<li><a href="/site/{organisation.slug}/">{escape(organisation.name)}: the public site</a></li>'
+        f'<li><a href="/site/{organisation.slug}/">{escape(organisation.name)}: public site</a></li>'
         for organisation in ORGANISATIONS
     )
     channels = "".join(
@@ -46,11 +46,11 @@ def render_index(world: World) -> str:
     return render_document(
         "Provider simulators",
         "<h1>Provider simulators</h1>"
-        f"<p>They stand in for {slugs}. Nothing here reaches the real services.</p>"
-        f"<h2>What customers see</h2><ul>{sites}</ul><h2>Channels</h2><ul>{channels}</ul>"
+        f"<p>Simulated providers: {slugs}. No requests are sent to the real services.</p>"
+        f"<h2>Customer-facing sites</h2><ul>{sites}</ul><h2>Channels</h2><ul>{channels}</ul>"
         f"<h2>PagerDuty</h2><ul>{incidents}</ul>"
-        '<h2>For tests</h2><ul><li><a href="/_control/journal">The journal of every change asked for</a></li>'
-        '<li><a href="/_control/describe">The starting world as JSON</a></li></ul>',
+        '<h2>Testing</h2><ul><li><a href="/_control/journal">Journal of write requests</a></li>'
+        '<li><a href="/_control/describe">Simulator configuration (JSON)</a></li></ul>',
     )
 
 
