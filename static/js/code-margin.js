@@ -13,7 +13,7 @@
     const renderGutter = () => {
       const findingsByLine = new Map();
       for (const link of document.querySelectorAll('a[href*="#line-"]')) {
-        const line = Number(link.hash.slice(6));
+        const line = Number(link.hash.slice("#line-".length));
         const findingItem = link.closest("li");
         const isError = Boolean(findingItem?.querySelector("[data-tone=broken]"));
         if (!findingsByLine.has(line) || isError) findingsByLine.set(line, { isError, text: findingItem?.querySelector("b")?.textContent ?? "" });
@@ -33,10 +33,10 @@
       const start = lines.slice(0, line - 1).join("\n").length + (line > 1);
       textarea.focus({ preventScroll: true });
       textarea.setSelectionRange(start, start + lines[line - 1].length);
-      textarea.scrollTop = Math.max(0, (line - 6) * parseFloat(getComputedStyle(textarea).lineHeight));
+      textarea.scrollTop = Math.max(0, (line - 6) * parseFloat(getComputedStyle(textarea).lineHeight)); // keep five lines of context above
       wrapper.scrollIntoView({ block: "nearest" });
     };
-    const selectLineFromHash = () => location.hash.startsWith("#line-") && selectLine(Number(location.hash.slice(6)));
+    const selectLineFromHash = () => location.hash.startsWith("#line-") && selectLine(Number(location.hash.slice("#line-".length)));
 
     textarea.addEventListener("scroll", () => (gutter.scrollTop = textarea.scrollTop));
     textarea.addEventListener("input", () => {
@@ -58,7 +58,9 @@
     document.addEventListener("htmx:after:swap", renderGutter);
     document.addEventListener("click", (event) => {
       const link = event.target.closest?.('a[href*="#line-"]');
-      if (link && link.pathname === location.pathname) (event.preventDefault(), selectLine(Number(link.hash.slice(6))));
+      if (!link || link.pathname !== location.pathname) return;
+      event.preventDefault();
+      selectLine(Number(link.hash.slice("#line-".length)));
     });
     addEventListener("hashchange", selectLineFromHash);
     renderGutter();

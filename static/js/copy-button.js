@@ -1,4 +1,4 @@
-// <copy-button text="3f9a…" label="Copy the plan">: copies `text` to the clipboard. Renders nothing without JavaScript.
+// <copy-button text="3f9a…" label="Copy plan hash">: copies `text` to the clipboard. Renders nothing without JavaScript.
 customElements.define("copy-button", class extends HTMLElement {
   connectedCallback() {
     if (this.firstElementChild) return;

@@ -26,9 +26,9 @@
     const banner = Object.assign(document.createElement("div"), { className: "banner" });
     banner.dataset.tone = "person";
     const message = document.createElement("p");
-    message.textContent = `This browser kept what could not be sent on ${new Date(localDraft.at).toLocaleString()}. `;
-    const restoreButton = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Put it back" });
-    const discardButton = Object.assign(document.createElement("button"), { type: "button", className: "button text", textContent: "Throw it away" });
+    message.textContent = `This browser has unsaved changes from ${new Date(localDraft.at).toLocaleString()}. `;
+    const restoreButton = Object.assign(document.createElement("button"), { type: "button", className: "button", textContent: "Restore changes" });
+    const discardButton = Object.assign(document.createElement("button"), { type: "button", className: "button text", textContent: "Discard changes" });
     restoreButton.addEventListener("click", async () => (await saveDraft(localDraft.entries)) && location.reload());
     discardButton.addEventListener("click", () => (withStorage((storage) => storage.removeItem(storageKey)), banner.remove()));
     banner.append(message, restoreButton, discardButton);

@@ -8,7 +8,7 @@
   const formatTime = (lastMessageAt) => portal.wording(new Date(lastMessageAt), "seconds");
   const labelsByState = {
     live: (lastMessageAt) => ["Live", ` ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`],
-    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last heard ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`]),
+    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last update ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`]),
     stale: (lastMessageAt) => [`Stale since ${formatTime(lastMessageAt)}`, ", not live"],
   };
 
@@ -46,7 +46,7 @@
       banner.querySelector("[data-stale-since]").textContent = `${formatTime(lastMessageAt)} ${portal.zoneName(new Date())}`;
       banner.hidden = state !== "stale";
     }
-    if (liveRegion && currentState === "stale" && state === "live") liveRegion.textContent = "Live again.";
+    if (liveRegion && currentState === "stale" && state === "live") liveRegion.textContent = "Reconnected.";
     currentState = state;
   });
 

@@ -73,7 +73,9 @@
     scheduleReconnect() {
       if (this.stopped) return;
       clearTimeout(this.reconnectTimer);
-      this.reconnectTimer = setTimeout(() => this.open(), (this.failures > MAX_ATTEMPTS ? 4000 : 700 * 2 ** this.failures) * (0.8 + 0.4 * Math.random()));
+      const backoffMs = this.failures > MAX_ATTEMPTS ? 4000 : 700 * 2 ** this.failures;
+      const jitter = 0.8 + 0.4 * Math.random();
+      this.reconnectTimer = setTimeout(() => this.open(), backoffMs * jitter);
     }
 
     open() {
@@ -115,7 +117,8 @@
       const now = Date.now(), { reader } = this.connection ?? {};
       if (now - this.heardAt >= (document.hidden ? HIDDEN_STALE_AFTER_MS : STALE_AFTER_MS)) this.stale = true;
       if (!document.hidden && reader && now - Math.max(this.heardAt, this.openedAt) > SILENCE_TIMEOUT_MS) reader.cancel();
-      const pollInterval = document.hidden ? HIDDEN_POLL_INTERVAL_MS : this.failures >= MAX_ATTEMPTS ? POLL_INTERVAL_MS : this.stale ? POLL_INTERVAL_MS : Infinity;
+      const needsPolling = this.failures >= MAX_ATTEMPTS || this.stale;
+      const pollInterval = document.hidden ? HIDDEN_POLL_INTERVAL_MS : needsPolling ? POLL_INTERVAL_MS : Infinity;
       if (this.source.dataset.poll && !this.stopped && now - this.polledAt >= pollInterval) this.poll().catch(() => this.dispatchState());
       this.dispatchState();
     }

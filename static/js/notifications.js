@@ -18,7 +18,7 @@ for (const form of document.querySelectorAll("form[data-notifications]")) {
     statusRegion.textContent = "";
     try {
       if (await Notification.requestPermission() !== "granted") {
-        statusRegion.textContent = "Notifications are blocked for this site. Allow them in the browser's settings, then press again.";
+        statusRegion.textContent = "Notifications are blocked for this site. Allow them in your browser settings and try again.";
         return;
       }
       const { subscription } = await getSubscriptionState();
@@ -30,7 +30,7 @@ for (const form of document.querySelectorAll("form[data-notifications]")) {
       form.elements.secret.value = keys.auth;
       form.requestSubmit();
     } catch (error) {
-      statusRegion.textContent = `This browser cannot get notifications: ${error.message}`;
+      statusRegion.textContent = `Could not enable notifications in this browser: ${error.message}`;
     }
   });
 }

@@ -18,7 +18,7 @@ for (const form of document.querySelectorAll("form[data-passkey]")) {
       credentialField.value = JSON.stringify(credential.toJSON());
       form.requestSubmit();
     } catch {
-      statusRegion.textContent = "No passkey answered. Nothing was done; try again or take another way.";
+      statusRegion.textContent = "The passkey request failed or was cancelled. Try again or use another method.";
     }
   });
 }

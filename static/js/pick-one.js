@@ -3,7 +3,7 @@
 // selected choice's value, or otherwise the typed text, which the server also accepts.
 {
   const DEBOUNCE_MS = 80;
-  const NO_MATCHES_MESSAGE = "Nothing fits these words.";
+  const NO_MATCHES_MESSAGE = "No matches found.";
   let pickerCount = 0;
   const normaliseText = (text) => text.normalize("NFKD").replace(/[\u0300-\u036f]/g, "").toLowerCase();
 
@@ -46,17 +46,17 @@
       const candidates = new Map([...this.visibleChoices, ...this.suggestions].map((choice) => [choice.value, choice]));
       const localMatches = [...candidates.values()].filter((choice) => terms.every((term) => normaliseText(`${choice.text} ${choice.note}`).includes(term)));
       if (!this.dataset.from) return this.renderChoices(localMatches, localMatches.length ? "" : NO_MATCHES_MESSAGE); // all choices are embedded in the page
-      this.renderChoices(localMatches, "Searching …");
+      this.renderChoices(localMatches, "Searching…");
       this.debounceTimer = setTimeout(() => this.fetchChoices(query, localMatches), DEBOUNCE_MS);
     }
 
     async fetchChoices(query, localMatches) {
       const response = await fetch(this.dataset.from + encodeURIComponent(query)).catch(() => null);
       const { choices, more: hasMore } = response?.ok ? await response.json() : {};
-      if (choices) this.resultCache.set(query, [choices, hasMore ? "Type more to see others." : choices.length ? "" : NO_MATCHES_MESSAGE]);
+      if (choices) this.resultCache.set(query, [choices, hasMore ? "Keep typing to narrow the results." : choices.length ? "" : NO_MATCHES_MESSAGE]);
       if (this.input.value.trim() !== query || this.listbox.hidden) return; // outdated response
       if (choices) this.renderChoices(...this.resultCache.get(query));
-      else this.renderChoices(localMatches, "The search does not answer. Write the whole name.");
+      else this.renderChoices(localMatches, "Search is unavailable. Enter the full name.");
     }
 
     renderChoices(choices, note = "") {
@@ -77,7 +77,7 @@
       this.input.setAttribute("aria-expanded", "true");
       // Keep the active option when server results arrive, so that Enter selects what the user saw.
       this.setActiveOption(hasQuery && choices.length ? Math.max(0, choices.findIndex((choice) => choice.value === activeValue)) : -1);
-      this.liveRegion.textContent = `${choices.length} to choose from. ${note}`;
+      this.liveRegion.textContent = `${choices.length} ${choices.length === 1 ? "result" : "results"} available. ${note}`;
     }
 
     setActiveOption(index) {

@@ -8,14 +8,14 @@
     if (!banner || ctx?.sourceElement.matches("[data-stream]") || BACKGROUND_TRIGGERS.includes(ctx?.sourceEvent?.type)) return;
     const isReadOnly = ctx?.request.method === "GET";
     outcomeUnknown ||= !isReadOnly;
-    const advice = outcomeUnknown ? "We do not know whether it was done. Read the page again before you repeat it." : "Nothing was changed. Try again.";
+    const advice = outcomeUnknown ? "Your change may or may not have been saved. Reload the page to check before you try again." : "Nothing was changed. Try again.";
     banner.querySelector("[data-request-words]").textContent = prefix + advice;
     banner.hidden = false;
   }
 
   document.addEventListener("htmx:error", ({ detail }) => showError(detail.ctx));
   document.addEventListener("htmx:response:error", ({ detail: { ctx } }) => {
-    if (ctx.response.status >= 500) showError(ctx, `It answered ${ctx.response.status}. `);
+    if (ctx.response.status >= 500) showError(ctx, `The server returned ${ctx.response.status}. `);
   });
   document.addEventListener("htmx:after:swap", () => {
     if (banner && !outcomeUnknown) banner.hidden = true;

@@ -14,9 +14,9 @@ PROBE_PARAMETERS = {"window_minutes": 5}
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        query_value(access, "vector(1)", "An expression")
+        query_value(access, "vector(1)", "The test query")
         return [
-            Finding("ok", f"Prometheus{_fetch_version_suffix(access)} answers.", "sign-in"),
+            Finding("ok", f"Connected to Prometheus{_fetch_version_suffix(access)}.", "sign-in"),
             *_check_metrics(access),
         ]
     except ProviderError as error:
@@ -38,18 +38,18 @@ def _check_metrics(access: ConnectionConfig) -> list[Finding]:
         (
             "error_rate",
             expressions.build_request_count(access, PROBE_PARAMETERS, ANY_STATUS_PATTERN),
-            "requests with a status",
+            "requests with a status label",
         ),
-        ("latency_p95", expressions.build_observation_count(access, PROBE_PARAMETERS), "durations of requests"),
+        ("latency_p95", expressions.build_observation_count(access, PROBE_PARAMETERS), "latency samples"),
     )
     findings = []
     for check_name, expression, description in probes:
         if query_value(access, expression, f"The number of {description}").value is None:
             message = (
-                f"Prometheus has no {description} of the last 5 minutes, so “{check_name}” is unknown. "
-                "Look at the settings."
+                f"No {description} found in the last 5 minutes, so “{check_name}” has no data. Check the "
+                "metric and label settings."
             )
             findings.append(Finding("warning", message, check_name))
         else:
-            findings.append(Finding("ok", f"There are {description}.", check_name))
+            findings.append(Finding("ok", f"Found {description}.", check_name))
     return findings

@@ -9,16 +9,19 @@ from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_c
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
 
 SELECTOR_PARAMETER = Parameter(
-    "selector", "Labels", required=False, help='The connection\'s own when empty: service="shop".'
+    "selector",
+    "Labels",
+    required=False,
+    help='Label matchers, such as service="shop". Defaults to the connection\'s labels.',
 )
-QUERY_PARAMETER = Parameter("query", "Expression", help="PromQL with one number, and $window where the window stands.")
+QUERY_PARAMETER = Parameter(
+    "query", "Expression", help="A PromQL expression that returns a single number. Use $window for the time range."
+)
 RESOLUTION_SECONDS = 60.0  # two samples at typical scrape intervals; slower ones yield no data
 CHECKS = {
+    Check("error_rate", "Error rate", (SELECTOR_PARAMETER,), "%", RESOLUTION_SECONDS): measurements.measure_error_rate,
     Check(
-        "error_rate", "Failed requests", (SELECTOR_PARAMETER,), "%", RESOLUTION_SECONDS
-    ): measurements.measure_error_rate,
-    Check(
-        "latency_p95", "p95 of requests", (SELECTOR_PARAMETER,), "ms", RESOLUTION_SECONDS
+        "latency_p95", "p95 latency", (SELECTOR_PARAMETER,), "ms", RESOLUTION_SECONDS
     ): measurements.measure_latency_p95,
     Check("value", "Expression", (QUERY_PARAMETER,), "units", RESOLUTION_SECONDS): measurements.measure_expression,
 }
@@ -31,17 +34,25 @@ class Prometheus(ReadOnlyProvider):
     name = "Prometheus"
     settings = (
         Field(
-            "requests_metric", "Counter of requests", required=False, placeholder=expressions.DEFAULT_REQUESTS_METRIC
+            "requests_metric", "Request counter metric", required=False, placeholder=expressions.DEFAULT_REQUESTS_METRIC
         ),
-        Field("status_label", "Label with the status", required=False, placeholder=expressions.DEFAULT_STATUS_LABEL),
+        Field("status_label", "Status code label", required=False, placeholder=expressions.DEFAULT_STATUS_LABEL),
         Field(
-            "duration_metric", "Histogram of durations", required=False, placeholder=expressions.DEFAULT_DURATION_METRIC
+            "duration_metric",
+            "Latency histogram metric",
+            required=False,
+            placeholder=expressions.DEFAULT_DURATION_METRIC,
         ),
         Field("selector", "Labels", required=False, placeholder='service="shop",env="production"'),
-        Field("username", "User name", required=False, help="For a proxy that asks for name and password."),
+        Field("username", "Username", required=False, help="Only needed if a proxy requires Basic authentication."),
     )
     credentials = (
-        Field("token", "Bearer token", required=False, help="For a proxy that asks for one; Prometheus has none."),
+        Field(
+            "token",
+            "Bearer token",
+            required=False,
+            help="Only needed if a proxy in front of Prometheus requires a token.",
+        ),
         Field("password", "Password", required=False),
     )
     checks = tuple(CHECKS)
@@ -55,12 +66,9 @@ class Prometheus(ReadOnlyProvider):
     def check_problems(self, call: ActionCall) -> Sequence[str]:
         """Extend the base validation: a custom expression must contain the window placeholder."""
         errors = super().check_problems(call)
-        if not errors and expressions.WINDOW_PLACEHOLDER not in call.parameters.get(
-            "query", expressions.WINDOW_PLACEHOLDER
-        ):
-            message = (
-                f"The expression says nothing of the window. Write {expressions.WINDOW_PLACEHOLDER} where it stands"
-            )
+        query = call.parameters.get("query", expressions.WINDOW_PLACEHOLDER)  # built-in checks have no query
+        if not errors and expressions.WINDOW_PLACEHOLDER not in query:
+            message = f"The expression must contain {expressions.WINDOW_PLACEHOLDER}, for example"
             return (f"{message}: sum(rate(errors_total[{expressions.WINDOW_PLACEHOLDER}])).",)
         return errors
 

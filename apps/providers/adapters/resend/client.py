@@ -38,5 +38,5 @@ def fetch_domain_statuses(access: ConnectionConfig) -> tuple[Response, dict[str,
         return response, None
     domains: Any = dig(response.json(), "data") if response.ok else None
     if not isinstance(domains, list):
-        raise API.build_read_error(access, response, "The list of sending domains")
+        raise API.build_read_error(access, response, "The sending domain list")
     return response, {str(dig(domain, "name")).lower(): sanitise_text(dig(domain, "status")) for domain in domains}

@@ -61,7 +61,7 @@ def build_payloads(sender: str, reply_to: str, parameters: Mapping[str, Any], ma
         payload = ResendPayload(message, {}, EmailBackend(api_key="not-used", ignore_unsupported_features=False))
         emails: list[dict[str, Any]] = json.loads(payload.serialize_data())
     except AnymailError as error:
-        raise ProviderError(f"The mail cannot be written: {sanitise_text(error)}") from None
+        raise ProviderError(f"Could not build the email: {sanitise_text(error)}") from None
     for email_payload, recipient in zip(emails, recipients, strict=True):
         if unsubscribe_url := unsubscribe_urls.get(recipient):
             email_payload["text"] += build_unsubscribe_footer(unsubscribe_url)

@@ -14,39 +14,39 @@ from rollback_portal.sdk.outcomes import (
     retry_later_outcome,
 )
 
-QUOTA_PERIOD_BY_ERROR = {"daily_quota_exceeded": "today's", "monthly_quota_exceeded": "this month's"}
+QUOTA_PERIOD_BY_ERROR = {"daily_quota_exceeded": "daily", "monthly_quota_exceeded": "monthly"}
 IN_FLIGHT_WAIT_SECONDS = 2.0
-IDEMPOTENCY_WINDOW_MESSAGE = "Resend keeps a key for 24 hours; within them the same mail is never sent twice."
+IDEMPOTENCY_WINDOW_MESSAGE = (
+    "Resend deduplicates requests for 24 hours, so a retry within that time does not send a duplicate."
+)
 
 
 def classify_response(response: Response, error_text: str, email_count: int) -> Outcome:
     """Return the outcome of sending a batch of `email_count` emails."""
-    quoted_error, error_name = f" It says: “{error_text}”." if error_text else "", get_error_name(response)
+    quoted_error, error_name = f" Error: “{error_text}”." if error_text else "", get_error_name(response)
     if response.ok:
         return _confirm_accepted(response, email_count)
     if error_name in QUOTA_PERIOD_BY_ERROR:
         return rejected_outcome(
-            "Resend's plan allows no more mails: "
-            f"{QUOTA_PERIOD_BY_ERROR[error_name]} quota is used up.{quoted_error} Nothing was sent. "
-            "Raise the plan, or tell people in another way.",
+            f"Your {QUOTA_PERIOD_BY_ERROR[error_name]} Resend quota is exhausted.{quoted_error} Nothing was "
+            "sent. Upgrade your Resend plan or use another notification channel.",
             needs_operator=True,
             response=response,
         )
     if response.status == 409 and error_name == "concurrent_idempotent_requests":
-        message = f"Resend is still busy with the same mail.{quoted_error} Nothing was sent a second time."
+        message = f"Resend is still processing the same email.{quoted_error} No duplicate was sent."
         return retry_later_outcome(message, response, IN_FLIGHT_WAIT_SECONDS)
     if response.status == 409 and error_name == "invalid_idempotent_request":
         return rejected_outcome(
-            f"Under this step's key Resend has already taken a mail with other content.{quoted_error} Nothing was "
-            "sent now. "
-            "Look in Resend what was sent, and decide whether people need another mail.",
+            f"Resend already accepted an email with different content for this step.{quoted_error} This email "
+            "was not sent. Review the earlier email in Resend before sending another.",
             needs_operator=True,
             response=response,
         )
     if response.status == 403 and error_name == "validation_error":
         return rejected_outcome(
-            f"Resend does not let this sender mail these people (403).{quoted_error} Nothing was sent. "
-            "Verify the sender's domain in Resend, or correct the sender in the connection.",
+            f"Resend does not allow this sender to email these recipients (403).{quoted_error} Nothing was "
+            "sent. Verify the sender's domain in Resend, or change the sender in the connection.",
             response=response,
         )
     return classify_error_response(response, f"send {_format_email_count(email_count)}", error_text)
@@ -59,15 +59,13 @@ def _confirm_accepted(response: Response, email_count: int) -> Outcome:
     ]
     if not isinstance(entries, list) or len(email_ids) != email_count:
         message = (
-            f"Resend answered {response.status}, but named {len(email_ids)} mails and not {email_count}. "
+            f"Resend returned {response.status}, but confirmed {len(email_ids)} of {email_count} emails. "
             f"{UNKNOWN_EFFECT_MESSAGE} {IDEMPOTENCY_WINDOW_MESSAGE}"
         )
         return ambiguous_outcome(message, response)
-    message = (
-        f"Resend accepted {_format_email_count(email_count)}. Whether they arrive is told by its delivery reports."
-    )
+    message = f"Resend accepted {_format_email_count(email_count)}. See Resend for delivery status."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"mails": email_ids})
 
 
 def _format_email_count(email_count: int) -> str:
-    return "1 mail" if email_count == 1 else f"{email_count} mails"
+    return "1 email" if email_count == 1 else f"{email_count} emails"

@@ -17,34 +17,34 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     sender = access.settings.get("sender", "")
     domain = get_sender_domain(sender)
     if not domain:
-        return [Finding("error", f"The sender “{sanitise_text(sender)}” is not a mail address. Correct it.", "sender")]
+        return [Finding("error", f"Invalid sender “{sanitise_text(sender)}”: enter a valid email address.", "sender")]
     try:
         response, status_by_domain = fetch_domain_statuses(access)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     if status_by_domain is None:
-        message = "Signed in; the key may send and nothing else, as it should be."
+        message = "Authenticated. The key has sending access only, as recommended."
         return [Finding("ok", message, "sign-in"), _unverifiable_domain_finding(domain), *_describe_limits(response)]
-    findings = [Finding("ok", "Signed in.", "sign-in"), _check_sender_domain(domain, status_by_domain)]
-    message = "The key may do everything in Resend; one with “Sending access” for this domain is enough."
+    findings = [Finding("ok", "Authenticated.", "sign-in"), _check_sender_domain(domain, status_by_domain)]
+    message = "This key has full access to Resend. A key with “Sending access” for this domain is sufficient."
     return [*findings, Finding("warning", message, "rights"), *_describe_limits(response)]
 
 
 def _unverifiable_domain_finding(domain: str) -> Finding:
-    message = f"A key that may only send cannot ask whether {domain} is verified: look in Resend, or send a test mail."
+    message = f"A send-only key cannot check whether {domain} is verified. Check in Resend or send a test email."
     return Finding("warning", message, "domain")
 
 
 def _check_sender_domain(domain: str, status_by_domain: dict[str, str]) -> Finding:
     if domain == TEST_DOMAIN:
-        message = f"{TEST_DOMAIN} is Resend's domain for tests: it mails only the address of the account's owner."
+        message = f"{TEST_DOMAIN} is Resend's test domain and can only send to the account owner."
         return Finding("warning", message, "domain")
     status = status_by_domain.get(domain)
     if status == "verified":
-        return Finding("ok", f"The domain {domain} is verified.", "domain")
+        return Finding("ok", f"Domain {domain} is verified.", "domain")
     if status is None:
-        return Finding("error", f"Resend knows no domain {domain}. Add and verify it there.", "domain")
-    message = f"The domain {domain} is not verified ({status}), so Resend refuses its mails. Verify it there."
+        return Finding("error", f"Domain {domain} not found. Add and verify it in Resend.", "domain")
+    message = f"Domain {domain} is not verified ({status}), so its emails are rejected. Verify it in Resend."
     return Finding("error", message, "domain")
 
 
@@ -52,11 +52,13 @@ def _describe_limits(response: Response) -> list[Finding]:
     """Report limits from the response headers. The quota headers are undocumented and may be absent."""
     findings = []
     if limit := response.headers.get("ratelimit-limit"):
-        message = f"Resend takes {sanitise_text(limit)} requests a second from this team; a batch is one."
+        message = (
+            f"Rate limit for this team: {sanitise_text(limit)} requests per second. A batch counts as one request."
+        )
         findings.append(Finding("ok", message, "limits"))
     for header in QUOTA_HEADERS:
         if usage := response.headers.get(header):
             findings.append(
-                Finding("ok", f"Resend's {header.split('-')[2]} quota: {sanitise_text(usage)} used.", "quota")
+                Finding("ok", f"Resend {header.split('-')[2]} quota: {sanitise_text(usage)} used.", "quota")
             )
     return findings

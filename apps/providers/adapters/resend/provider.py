@@ -31,15 +31,16 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixScheme
 
 UNDELIVERABLE_EVENTS = ("email.bounced", "email.complained", "email.suppressed")  # not delays: Resend retries those
 UNOBSERVABLE_MESSAGE = (
-    "Resend does not tell which mails belong to a key. Sending again within 24 hours is harmless: the key is the same."
+    "Resend does not report which emails this step sent. Retrying within 24 hours is safe because requests "
+    "are deduplicated."
 )
 SEND = Action(
     name="send",
-    title="Send a mail",
+    title="Send an email",
     parameters=emails.EMAIL_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.KEYED,
-    undo="A mail cannot be called back. Send a correction.",
+    undo="Emails cannot be recalled. Send a correction.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=1,
@@ -54,11 +55,16 @@ class Resend(Provider):
     name = "Resend"
     default_base_url = API.default_base_url
     settings = (
-        Field("sender", "Sender", help="Its domain has to be verified in Resend.", placeholder="Ops <ops@example.com>"),
-        Field("reply_to", "Answers go to", required=False, placeholder="support@example.com"),
+        Field(
+            "sender",
+            "Sender",
+            help="The sender's domain must be verified in Resend.",
+            placeholder="Ops <ops@example.com>",
+        ),
+        Field("reply_to", "Reply-to address", required=False, placeholder="support@example.com"),
     )
     credentials = (
-        Field("api_key", "API key", help="With “Sending access” for the sender's domain.", placeholder="re_…"),
+        Field("api_key", "API key", help="Requires “Sending access” for the sender's domain.", placeholder="re_…"),
         WEBHOOK_SECRET,
     )
     hook = SvixScheme()
@@ -81,7 +87,7 @@ class Resend(Provider):
         During planning nothing can have been sent yet, so that case is reported as not sent to avoid a warning.
         """
         if not attempt:
-            return Observation(ObservedState.OTHER, "No mail has been sent yet.")
+            return Observation(ObservedState.OTHER, "No email has been sent yet.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
     @always_returns_outcome
@@ -89,9 +95,7 @@ class Resend(Provider):
         """Send one all-or-nothing batch with an email per recipient."""
         sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
         if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
-            return rejected_outcome(
-                "Sender or answer address of the connection is not a mail address. Nothing was sent."
-            )
+            return rejected_outcome("The connection's sender or reply-to address is invalid. Nothing was sent.")
         headers = {"Idempotency-Key": build_idempotency_key(attempt), "x-batch-validation": "strict"}
         payloads = build_payloads(sender, reply_to, call.parameters, attempt.marker)
         response = API.mutate(access, attempt, "POST", BATCH_PATH, body=payloads, headers=headers)
@@ -99,7 +103,7 @@ class Resend(Provider):
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Treat Resend's acceptance as success. Delivery is reported later by webhook."""
-        message = "Resend confirmed that it took the mails; its delivery reports tell whether they arrive."
+        message = "Resend accepted the emails. See Resend for delivery status."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     def undeliverable(self, event: str, payload: Mapping[str, Any]) -> Sequence[str]:
@@ -108,7 +112,7 @@ class Resend(Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
-        return ("Mails that were sent stay sent.",)
+        return ("Sent emails cannot be recalled.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the sent emails page."""

@@ -30,7 +30,7 @@ API = ApiClient(
 
 def organisation_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's organisation. Raises ProviderError."""
-    return f"/api/0/organizations/{quote_path_segment(access.settings.get('organization'), 'an organization slug')}"
+    return f"/api/0/organizations/{quote_path_segment(access.settings.get('organization'), 'an organisation slug')}"
 
 
 def get_project_slug(access: ConnectionConfig) -> str:
@@ -46,10 +46,13 @@ def with_project_id(access: ConnectionConfig) -> ConnectionConfig:
     """
     slug, path = get_project_slug(access), f"{organisation_path(access)}/projects/"
     project_id = next(
-        (dig(project, "id") for project in paginate(access, path, "The projects") if dig(project, "slug") == slug), None
+        (dig(project, "id") for project in paginate(access, path, "The project list") if dig(project, "slug") == slug),
+        None,
     )
     if not str(project_id or "").isdecimal():
-        raise AccessDeniedError(f"The organization has no project {sanitise_text(slug)}, or the token may not see it.")
+        raise AccessDeniedError(
+            f"Project {sanitise_text(slug)} not found in the organisation, or the token does not have access to it."
+        )
     return replace(access, settings={**access.settings, PROJECT_ID_SETTING: str(project_id)})
 
 
@@ -68,9 +71,9 @@ def release_path(access: ConnectionConfig, version: str) -> str:
 def get_version_error(version: str) -> str:
     """Return an error message if Sentry would reject this version, otherwise ""."""
     if not version.strip() or version != version.strip() or not version.isprintable() or version in (".", ".."):
-        return f"“{sanitise_text(version)}” cannot be the version of a release."
+        return f"Invalid release version “{sanitise_text(version)}”."
     if len(version) > MAX_VERSION_LENGTH:
-        return f"The version is longer than {MAX_VERSION_LENGTH} characters."
+        return f"The version must be at most {MAX_VERSION_LENGTH} characters."
     return ""
 
 
@@ -86,13 +89,13 @@ def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[Any]
         response = _require_success(access, API.read(access, path, {"cursor": cursor}), subject)
         items = response.json()
         if not isinstance(items, list):
-            raise ProviderError(f"{subject} could not be read: Sentry answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: expected a list in Sentry's response.")
         yield from items
         next_match = NEXT_CURSOR_RE.search(response.headers.get("link", ""))
         if not next_match:
             return
         cursor = next_match[1]
-    raise ProviderError(f"{subject} is longer than {MAX_PAGES} pages; the rest was not read.")
+    raise ProviderError(f"{subject} could not be read in full: the limit is {MAX_PAGES} pages.")
 
 
 def _require_success(access: ConnectionConfig, response: Response, subject: str) -> Response:

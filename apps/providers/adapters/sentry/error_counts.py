@@ -39,7 +39,7 @@ def measure_error_count(check: Check, access: ConnectionConfig, parameters: Mapp
     if total is None:
         return evaluate_measurement(check, parameters, None)
     if not total.events and parameters.get("below") is not None and not _has_recent_errors(access, parameters):
-        message = "no error of the last 24 hours either, so whether the application still reports is not known"
+        message = "received no errors in the last 24 hours, so the application may have stopped reporting"
         return unknown_result(f"{check.title}: Sentry has {message}.")
     result = evaluate_measurement(
         check, parameters, total.events, samples=int(total.events), window_seconds=total.seconds, as_of=total.until
@@ -61,11 +61,11 @@ def fetch_bucket_counts(
         "environment": parameters.get("environment") or access.settings.get("environment"),
         "query": search,
     }
-    body = get_json(access, f"{organisation_path(access)}/events-timeseries/", query, "The figures of the last minutes")
+    body = get_json(access, f"{organisation_path(access)}/events-timeseries/", query, "Recent event counts")
     time_series = dig(body, "timeSeries")
     buckets = dig(time_series, 0, "values") if time_series != [] else []
     if not isinstance(buckets, list):
-        raise ProviderError("Sentry answered with something that is not a series of counts.")
+        raise ProviderError("Sentry returned an invalid time series.")
     return {
         start_ms / 1000: count
         for bucket in buckets
@@ -92,7 +92,7 @@ def sum_window(parameters: Mapping[str, Any], counts: Mapping[float, float]) -> 
         return None  # the series has gaps, so the total is unknown
     until = datetime.fromtimestamp(window_starts[-1] + bucket_seconds, UTC)
     if datetime.now(UTC) - until > timedelta(seconds=MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds):
-        message = f"The newest complete figure in Sentry is of {until:%Y-%m-%d %H:%M} UTC, so nothing is known of now."
+        message = f"Sentry's data is stale. The latest complete data point is from {until:%Y-%m-%d %H:%M} UTC."
         raise ProviderError(message)
     return WindowTotal(sum(counts[start] for start in window_starts), bucket_count * bucket_seconds, until)
 
@@ -107,10 +107,10 @@ def count_dropped_errors(access: ConnectionConfig, hours: int = 1) -> float:
         "interval": "1h",
         "project": get_project_id(access),
     }
-    body = get_json(access, f"{organisation_path(access)}/stats_v2/", query, "The statistics of accepted events")
+    body = get_json(access, f"{organisation_path(access)}/stats_v2/", query, "Usage statistics")
     groups = dig(body, "groups")
     if not isinstance(groups, list):
-        raise ProviderError("Sentry answered with something that is not statistics of events.")
+        raise ProviderError("Sentry returned invalid usage statistics.")
     dropped_counts = [
         dig(group, "totals", "sum(quantity)") for group in groups if dig(group, "by", "outcome") in DROPPED_OUTCOMES
     ]
@@ -126,7 +126,7 @@ def _has_recent_errors(access: ConnectionConfig, parameters: Mapping[str, Any]) 
         "project": get_project_id(access),
         "environment": parameters.get("environment") or access.settings.get("environment"),
     }
-    body = get_json(access, f"{organisation_path(access)}/events/", query, "The errors of the last day")
+    body = get_json(access, f"{organisation_path(access)}/events/", query, "The 24-hour error count")
     return bool(parse_finite(dig(body, "data", 0, "count()")))
 
 
@@ -147,13 +147,12 @@ def _account_for_dropped_errors(
     try:
         dropped_count = count_dropped_errors(access, max(1, math.ceil(float(parameters["window_minutes"]) / 60)))
     except ProviderError as error:
-        message = f"Whether Sentry threw errors away is not known: {error}"
+        message = f"Could not determine whether Sentry dropped errors: {error}"
         return replace(result, readings=(*result.readings, ("unknown", message)))
     if not dropped_count:
         return result
     message = (
-        f"Sentry threw {dropped_count:.0f} errors away in this hour (quota or rate limit), "
-        "so there were more than it counts."
+        f"Sentry recently dropped {dropped_count:.0f} errors (quota or rate limit), so the actual count is higher."
     )
     passed = None if result.holds and parameters.get("below") is not None else result.holds
     return replace(

@@ -33,10 +33,10 @@ def measure_crash_free_rate(check: Check, access: ConnectionConfig, parameters: 
         "query": f"release:{parameters['release']}" if parameters.get("release") else "",
     }
     path = f"{organisation_path(access)}/sessions/?field={CRASH_FREE_RATE_FIELD}&field={SESSION_COUNT_FIELD}"
-    body = get_json(access, path, query, "The health of sessions")
+    body = get_json(access, path, query, "Session statistics")
     groups = dig(body, "groups")
     if not isinstance(groups, list):
-        raise ProviderError("Sentry answered with something that is not statistics of sessions.")
+        raise ProviderError("Sentry returned invalid session statistics.")
     session_count = int(parse_finite(dig(groups, 0, "totals", SESSION_COUNT_FIELD)) or 0)
     rate = parse_finite(dig(groups, 0, "totals", CRASH_FREE_RATE_FIELD))
     since, until = (parse_timestamp(str(dig(body, bound))) for bound in ("start", "end"))

@@ -12,12 +12,17 @@ ALREADY_EXISTS_STATUS = 208
 def classify_release(response: Response, error_text: str, version: str) -> Outcome:
     """Return the outcome of creating a release. Both 201 (created) and 208 (already exists) are success."""
     if not response.ok:
-        return classify_error_response(response, f"create the release {version}", error_text)
+        return classify_error_response(response, f"create release {version}", error_text)
     if dig(response.json(), "version") != version:
         return ambiguous_outcome(
-            f"Sentry answered {response.status}, but not with the release {version}. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Sentry returned {response.status}, but the response does not include release {version}. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
-    message = f"Sentry {'already had' if response.status == ALREADY_EXISTS_STATUS else 'made'} the release {version}."
+    message = (
+        f"Release {version} {'already exists' if response.status == ALREADY_EXISTS_STATUS else 'was created'} in "
+        "Sentry."
+    )
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
 
@@ -25,14 +30,16 @@ def classify_deploy(response: Response, error_text: str, version: str, environme
     """Return the outcome of recording a deploy."""
     operation = f"record a deploy of {version} to {environment}"
     if response.status == 404:
-        message = f"{operation}; it knows no release {version} (create the release first)"
+        message = f"{operation} (release {version} not found; create the release first)"
         return classify_error_response(response, message, error_text)
     if not response.ok:
         return classify_error_response(response, operation, error_text)
     deploy = response.json()
     if not dig(deploy, "id") or dig(deploy, "environment") != environment:
         return ambiguous_outcome(
-            f"Sentry answered {response.status}, but not with the deploy. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Sentry returned {response.status}, but the response does not include the deploy. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
     message = f"Sentry recorded the deploy of {version} to {environment}."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"deploy": dig(deploy, "id")})

@@ -18,7 +18,7 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 
 RELEASE_SCOPES = {"project:releases", "project:write", "project:admin", "org:ci"}
-UNKNOWN_SCOPES_MESSAGE = "Sentry does not tell whether the token may create releases; it needs “project:releases”."
+UNKNOWN_SCOPES_MESSAGE = "Could not verify that the token can create releases. It needs the “project:releases” scope."
 PROBE_QUERIES: dict[str, Query] = {
     "events-timeseries": {"dataset": "errors", "statsPeriod": "1h", "interval": 300},
     "sessions": {"field": health.SESSION_COUNT_FIELD, "statsPeriod": "1h", "interval": "1h"},
@@ -28,11 +28,11 @@ PROBE_QUERIES: dict[str, Query] = {
 def run_checks(access: ConnectionConfig) -> list[Finding]:
     """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organization")
+        organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organisation")
         findings = [
             Finding(
                 "ok",
-                f"Signed in; the organization {sanitise_text(dig(organisation_payload, 'slug'))} is there.",
+                f"Authenticated. Found organisation {sanitise_text(dig(organisation_payload, 'slug'))}.",
                 "sign-in",
             )
         ]
@@ -47,7 +47,7 @@ def _check_project_and_metrics(access: ConnectionConfig) -> list[Finding]:
         access = with_project_id(access)
     except AccessDeniedError as error:
         return [Finding("error", str(error), "project")]
-    project_finding = Finding("ok", f"The project {sanitise_text(get_project_slug(access))} is there.", "project")
+    project_finding = Finding("ok", f"Found project {sanitise_text(get_project_slug(access))}.", "project")
     return [project_finding, *_check_read_access(access), *_check_dropped_errors(access)]
 
 
@@ -58,12 +58,12 @@ def _check_read_access(access: ConnectionConfig) -> list[Finding]:
                 access,
                 f"{organisation_path(access)}/{endpoint}/",
                 {**query, "project": get_project_id(access)},
-                "The figures",
+                "Metrics",
             )
         except AccessDeniedError as error:
-            message = f"{error} Reading figures needs the scope “org:read”."
+            message = f"{error} Reading metrics requires the “org:read” scope."
             return [Finding("error", message, "org:read")]
-    return [Finding("ok", "Errors and sessions can be read (org:read).", "org:read")]
+    return [Finding("ok", "The token can read errors and sessions (org:read).", "org:read")]
 
 
 def _check_release_scope(organisation_payload: Any) -> Finding:
@@ -72,8 +72,8 @@ def _check_release_scope(organisation_payload: Any) -> Finding:
     if not isinstance(scopes, list):
         return Finding("warning", UNKNOWN_SCOPES_MESSAGE, "project:releases")
     if RELEASE_SCOPES & set(map(str, scopes)):
-        return Finding("ok", "Releases and deploys can be recorded.", "project:releases")
-    message = "The token may not create releases and deploys: give its integration the scope “project:releases”."
+        return Finding("ok", "The token can create releases and deploys.", "project:releases")
+    message = "The token cannot create releases or deploys. Add the “project:releases” scope to its integration."
     return Finding("warning", message, "project:releases")
 
 
@@ -85,8 +85,7 @@ def _check_dropped_errors(access: ConnectionConfig) -> list[Finding]:
     if not dropped_count:
         return []
     message = (
-        f"Sentry threw {dropped_count:.0f} errors away in the last hour because of a quota or rate limit. "
-        "While it does, a low "
-        "number of errors proves nothing. Look at the organization's usage and plan."
+        f"Sentry dropped {dropped_count:.0f} errors in the last hour because of a quota or rate limit, so "
+        "error counts are unreliable. Check the organisation's usage and plan."
     )
     return [Finding("warning", message, "quota")]

@@ -40,27 +40,33 @@ from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
 MAX_ENVIRONMENT_LENGTH = 64
 MAX_DEPLOY_NAME_LENGTH = 64
-VERSION_PARAMETER = Parameter("version", "Release", help="As the application reports it, such as shop@2.31.0.")
-ENVIRONMENT_PARAMETER = Parameter("environment", "Environment", required=False, help="The connection's own when empty.")
-QUERY_PARAMETER = Parameter("query", "Search", required=False, help="In Sentry's words, such as release:shop@2.31.0.")
+VERSION_PARAMETER = Parameter(
+    "version", "Release", help="The release name that the application reports, such as shop@2.31.0."
+)
+ENVIRONMENT_PARAMETER = Parameter(
+    "environment", "Environment", required=False, help="Defaults to the connection's environment."
+)
+QUERY_PARAMETER = Parameter(
+    "query", "Search query", required=False, help="Uses Sentry search syntax, such as release:shop@2.31.0."
+)
 RELEASE = Action(
     name="release",
     title="Create a release",
     parameters=(VERSION_PARAMETER, Parameter("commit", "Commit", required=False)),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Delete the release in Sentry while no event names it.",
+    undo="Delete the release in Sentry. This is only possible while no events reference it.",
     usual_seconds=1,
     gives_up_seconds=30,
     settle_seconds=1,
 )
 DEPLOY = Action(
     name="deploy",
-    title="Record a deploy of a release",
+    title="Record a deploy",
     parameters=(VERSION_PARAMETER, ENVIRONMENT_PARAMETER),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Nothing: Sentry keeps the deploy; record another one of the release that is live then.",
+    undo="Deploys cannot be deleted from Sentry. Record a new deploy for the live release.",
     usual_seconds=1,
     gives_up_seconds=30,
     settle_seconds=2,
@@ -69,15 +75,11 @@ CHECKS = {
     Check(
         "error_events", "Errors", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "events", 60
     ): error_counts.measure_error_count,
-    Check(
-        "error_rate", "Failed requests", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "%", 60
-    ): traces.measure_error_rate,
-    Check(
-        "latency_p95", "p95 of requests", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "ms", 60
-    ): traces.measure_latency_p95,
+    Check("error_rate", "Error rate", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "%", 60): traces.measure_error_rate,
+    Check("latency_p95", "p95 latency", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "ms", 60): traces.measure_latency_p95,
     Check(
         "crash_free_sessions",
-        "Sessions without a crash",
+        "Crash-free sessions",
         (ENVIRONMENT_PARAMETER, Parameter("release", "Release", required=False)),
         "%",
         3600,
@@ -92,12 +94,12 @@ class Sentry(Provider):
     name = "Sentry"
     default_base_url = API.default_base_url
     settings = (
-        Field("organization", "Organization", help="Its slug, as in the address of its pages."),
-        Field("project", "Project", help="Its slug."),
+        Field("organization", "Organisation", help="The organisation slug from your Sentry URL."),
+        Field("project", "Project", help="The project slug."),
         Field("environment", "Environment", required=False, placeholder="production"),
     )
     credentials = (
-        Field("token", "Token", help="Of an internal integration, with org:read and project:releases."),
+        Field("token", "Token", help="An internal integration token with the org:read and project:releases scopes."),
         WEBHOOK_SECRET,
     )
     # Deduplicate on the body's bytes: the Request-ID header is unsigned, so a replay could change it.
@@ -114,7 +116,7 @@ class Sentry(Provider):
         if version_error := get_version_error(call.parameters["version"]):
             return (version_error,)
         if len(call.parameters.get("environment") or "") > MAX_ENVIRONMENT_LENGTH:
-            return (f"An environment has at most {MAX_ENVIRONMENT_LENGTH} characters.",)
+            return (f"The environment must be at most {MAX_ENVIRONMENT_LENGTH} characters.",)
         return ()
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
@@ -136,9 +138,9 @@ class Sentry(Provider):
         project_slugs = _list_release_projects(access, version)
         if get_project_slug(access) in project_slugs:
             return Observation(
-                ObservedState.DESIRED, f"The release {sanitise_text(version)} is there.", {"release": "there"}
+                ObservedState.DESIRED, f"Release {sanitise_text(version)} exists in Sentry.", {"release": "there"}
             )
-        summary = f"Sentry has no release {sanitise_text(version)} of this project yet."
+        summary = f"Release {sanitise_text(version)} does not exist in this Sentry project yet."
         return Observation(ObservedState.OTHER, summary, {"release": "missing"})
 
     @always_returns_outcome
@@ -162,7 +164,7 @@ class Sentry(Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the Sentry records that an undo does not remove."""
-        return ("Sentry keeps releases, deploys and events; a deploy that was recorded stays in its history.",)
+        return ("Releases, deploys and events remain in Sentry.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the URL of the organisation's releases page."""
@@ -180,11 +182,13 @@ class Sentry(Provider):
                 for deploy in paginate(access, path, f"The deploys of {sanitise_text(version)}")
             )
         except AccessDeniedError as error:
-            return Observation(ObservedState.UNREADABLE, f"{error} Does the release exist?")
+            return Observation(ObservedState.UNREADABLE, f"{error} Check that the release exists.")
         if deploy_exists:
-            return Observation(ObservedState.DESIRED, "The deploy is in Sentry.", {"sent": "yes"})
+            return Observation(ObservedState.DESIRED, "The deploy was found in Sentry.", {"sent": "yes"})
         return Observation(
-            ObservedState.OTHER, f"No deploy of {sanitise_text(version)} carries our marker.", {"sent": "no"}
+            ObservedState.OTHER,
+            f"No deploy of {sanitise_text(version)} from this step was found in Sentry.",
+            {"sent": "no"},
         )
 
 
@@ -196,11 +200,11 @@ def _list_release_projects(access: ConnectionConfig, version: str) -> list[str]:
     """Return the slugs of a release's projects, or an empty list if the release does not exist."""
     response = API.read(access, release_path(access, version))
     if response.status == 404:
-        get_json(access, f"{organisation_path(access)}/", subject="The organization")  # rule out a missing organisation
+        get_json(access, f"{organisation_path(access)}/", subject="The organisation")  # rule out a missing organisation
         return []
     if not response.ok:
-        raise API.build_read_error(access, response, f"The release {sanitise_text(version)}")
+        raise API.build_read_error(access, response, f"Release {sanitise_text(version)}")
     body = response.json()
     if dig(body, "version") != version:
-        raise AccessDeniedError(f"Sentry answered with something that is not the release {sanitise_text(version)}.")
+        raise AccessDeniedError(f"Sentry returned an invalid response for release {sanitise_text(version)}.")
     return [str(dig(release_project, "slug")) for release_project in dig(body, "projects") or []]

@@ -35,15 +35,16 @@ def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mappi
         return evaluate_measurement(
             check, parameters, percentage, samples=samples, window_seconds=total.seconds, as_of=total.until
         )
+    # No request has a status. Distinguish "no traffic" from "traces without a status".
     unfiltered_total = sum_window(
         parameters, fetch_bucket_counts(access, parameters, "spans", _build_search(parameters))
     )
     if unfiltered_total and unfiltered_total.events:
         message = (
-            f"{check.title}: none of the {unfiltered_total.events:.0f} requests has a status, "
-            "so nobody knows which failed."
+            f"{check.title}: cannot be calculated because none of the {unfiltered_total.events:.0f} requests "
+            "has a status."
         )
-        return unknown_result(f"{message} Look how the application reports its traces to Sentry.")
+        return unknown_result(f"{message} Check the application's Sentry tracing configuration.")
     return evaluate_measurement(check, parameters, None)
 
 
@@ -57,9 +58,9 @@ def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapp
         "query": _build_search(parameters),
     }
     path = f"{organisation_path(access)}/events/?field={P95_DURATION_FIELD}&field=count()"
-    rows = dig(get_json(access, path, query, "The duration of requests"), "data")
+    rows = dig(get_json(access, path, query, "Request latency"), "data")
     if not isinstance(rows, list):
-        raise ProviderError("Sentry answered with something that is not a table of requests.")
+        raise ProviderError("Sentry returned invalid latency data.")
     samples = int(parse_finite(dig(rows, 0, "count()")) or 0)
     return evaluate_measurement(
         check, parameters, parse_finite(dig(rows, 0, P95_DURATION_FIELD)) if samples else None, samples=samples

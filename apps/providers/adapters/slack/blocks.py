@@ -25,17 +25,20 @@ OPEN_BUTTON_LABEL = "Open in the portal"
 USER_ID_RE = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
 GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")
 RICH_MESSAGE_PARAMETERS = (
-    Parameter("title", "Title", required=False, help="Stands above the text; at most 150 characters."),
-    Parameter("facts", "Facts", kind="list", required=False, help="At most ten, each “Name: value”."),
+    Parameter("title", "Title", required=False, help="Shown above the text. Up to 150 characters."),
+    Parameter("facts", "Fields", kind="list", required=False, help="Up to 10, in the format “Name: value”."),
     Parameter(
-        "link", "Link", required=False, help="Where the button under the text leads; begins with https:// or http://."
+        "link",
+        "Link",
+        required=False,
+        help="The URL that the message's button opens. Must start with https:// or http://.",
     ),
     Parameter(
         "calls",
-        "Whom it calls",
+        "Mentions",
         kind="list",
         required=False,
-        help="Ids of accounts and groups. “@role” in a step's text calls the people of that role as well.",
+        help="Slack user and group IDs. Use “@role” in the step's text to also mention everyone with that role.",
     ),
 )
 _SLACK_LINK_RE = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
@@ -85,14 +88,14 @@ def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, Any]]:
 def validate_message(parameters: Mapping[str, Any]) -> Sequence[str]:
     """Return the reasons why Slack would reject the message."""
     if len(parameters["text"]) > MAX_TEXT_LENGTH:
-        return (f"The text is longer than {MAX_TEXT_LENGTH} characters.",)
+        return (f"The text must be at most {MAX_TEXT_LENGTH} characters.",)
     errors = [*_check_limits(parameters)]
     if errors:
         return errors
     try:
         build_blocks(parameters)
     except SlackObjectFormationError as error:
-        return (f"Slack cannot show this message: {error}.",)
+        return (f"Invalid Slack message: {error}.",)
     return ()
 
 
@@ -128,11 +131,13 @@ def _check_limits(parameters: Mapping[str, Any]) -> list[str]:
     title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
     errors = []
     if (title or facts or link) and len(escape_text(parameters["text"])) > MAX_SECTION_LENGTH:
-        errors.append(f"With a title, facts or a link the text has at most {MAX_SECTION_LENGTH} characters.")
+        errors.append(
+            f"The text must be at most {MAX_SECTION_LENGTH} characters if the message has a title, fields or a link."
+        )
     if len(title) > MAX_TITLE_LENGTH:
-        errors.append(f"The title is longer than {MAX_TITLE_LENGTH} characters.")
+        errors.append(f"The title must be at most {MAX_TITLE_LENGTH} characters.")
     if len(facts) > MAX_FACTS or any(len(format_fact(fact)) > MAX_FACT_LENGTH for fact in facts):
-        errors.append(f"There may be {MAX_FACTS} facts of {MAX_FACT_LENGTH} characters each.")
+        errors.append(f"“facts” is limited to {MAX_FACTS} fields of up to {MAX_FACT_LENGTH} characters each.")
     if link and (not link.startswith(("https://", "http://")) or len(link) > MAX_LINK_LENGTH or not link.isprintable()):
-        errors.append("The link must begin with https:// or http:// and be one address.")
+        errors.append("The link must be a single URL that starts with https:// or http://.")
     return errors

@@ -26,4 +26,4 @@ def list_channels(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
 
 
 def _get_membership_hint(channel: object) -> str:
-    return "" if dig(channel, "is_member") else "invite the app there first"
+    return "" if dig(channel, "is_member") else "invite the app first"

@@ -21,25 +21,25 @@ RATE_LIMIT_ERRORS = frozenset({"ratelimited", "rate_limited"})
 # Slack documents that these errors may occur after the request was partly applied.
 AMBIGUOUS_ERRORS = frozenset({"fatal_error", "internal_error", "service_unavailable", "request_timeout"})
 ADVICE_BY_ERROR = {
-    "channel_not_found": "Slack does not show the app this channel. Invite the app to it.",
-    "not_in_channel": "The app is not in the channel. Invite it there.",
-    "is_archived": "The channel is archived. Choose another one.",
-    "missing_scope": "The app lacks a permission (scope). Add it and install the app again.",
-    "restricted_action": "The workspace does not let this app post there.",
-    "invalid_auth": "Slack does not accept the bot token. Enter a valid one.",
-    "not_authed": "Slack does not accept the bot token. Enter a valid one.",
-    "token_revoked": "The bot token was revoked. Enter a valid one.",
-    "token_expired": "The bot token has expired. Enter a valid one.",
-    "account_inactive": "The bot's account is switched off in Slack.",
-    "msg_too_long": "The text is too long for Slack. Shorten it.",
+    "channel_not_found": "The app cannot access this channel. Invite the app to the channel.",
+    "not_in_channel": "The app is not a member of the channel. Invite the app to the channel.",
+    "is_archived": "The channel is archived. Choose a different channel.",
+    "missing_scope": "The app is missing a required scope. Add the scope and reinstall the app.",
+    "restricted_action": "Workspace settings do not allow this app to post in the channel.",
+    "invalid_auth": "The bot token is invalid. Enter a valid token.",
+    "not_authed": "The bot token is invalid. Enter a valid token.",
+    "token_revoked": "The bot token was revoked. Enter a new token.",
+    "token_expired": "The bot token has expired. Enter a new token.",
+    "account_inactive": "The bot's Slack account is deactivated.",
+    "msg_too_long": "The text exceeds Slack's length limit. Shorten the message.",
     "no_text": "The text is empty.",
-    "message_not_found": "The channel has no such message. Look whether channel and time stamp belong together.",
-    "cant_update_message": "The app may change only messages that it posted itself.",
-    "edit_window_closed": "The workspace allows changes only for a while after posting. Post a new message.",
-    "thread_not_found": "The channel has no such thread. Look whether channel and time stamp belong together.",
-    "cannot_reply_to_message": "Nobody can answer this message. Post to the channel instead.",
-    "invalid_blocks": "Slack cannot show these blocks.",
-    "ekm_access_denied": "The workspace's administrator has suspended posting.",
+    "message_not_found": "Message not found. Check the channel and message timestamp.",
+    "cant_update_message": "The app can only edit its own messages.",
+    "edit_window_closed": "The workspace's time limit for editing has passed. Post a new message.",
+    "thread_not_found": "Thread not found. Check the channel and thread timestamp.",
+    "cannot_reply_to_message": "This message does not allow replies. Post to the channel instead.",
+    "invalid_blocks": "The message blocks are invalid.",
+    "ekm_access_denied": "A workspace administrator has suspended posting.",
 }
 
 
@@ -55,7 +55,7 @@ def call_read_method(access: ConnectionConfig, method: str, query: Query | None 
     response = API.read(access, f"/api/{method}", query)
     body = parse_body(response) if response.ok else None
     if body is None:
-        raise API.build_read_error(access, response, f"Slack's {method}")
+        raise API.build_read_error(access, response, f"The response to {method}")
     if not body.get("ok"):
         raise (MissingScopeError if body.get("error") == "missing_scope" else AccessDeniedError)(
             format_error(method, body)
@@ -70,7 +70,7 @@ def parse_body(response: Response) -> dict[str, Any] | None:
 
 
 def format_error(operation: str, body: dict[str, Any]) -> str:
-    """Format Slack's error as a user-facing message with advice."""
-    code = sanitise_text(body.get("error") or "no reason")
-    scope_hint = f" It needs {sanitise_text(body['needed'])}." if body.get("needed") else ""
-    return f"Slack refused {operation}: {code}.{scope_hint} {ADVICE_BY_ERROR.get(code, '')}".strip()
+    """Format Slack's error with advice. The message includes Slack's error code, which callers match on."""
+    code = sanitise_text(body.get("error") or "unknown error")
+    scope_hint = f" Required scope: {sanitise_text(body['needed'])}." if body.get("needed") else ""
+    return f"Slack rejected {operation}: {code}.{scope_hint} {ADVICE_BY_ERROR.get(code, '')}".strip()

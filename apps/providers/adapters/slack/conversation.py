@@ -38,9 +38,8 @@ class SlackChatMixin:
         """Replace a message's content, keeping its marker."""
 
         def send_update() -> Outcome:
-            resolved_channel_id = resolve_channel_id(
-                access, _get_channel(access, message)
-            )  # chat.update needs a channel id, not a name
+            # chat.update needs a channel ID, not a name.
+            resolved_channel_id = resolve_channel_id(access, _get_channel(access, message))
             content = {**conversation_blocks.build_payload(resolved_channel_id, message, attempt.marker), "ts": name}
             return self._call_write_method(access, attempt, "chat.update", content, resolved_channel_id, "update")
 
@@ -51,7 +50,7 @@ class SlackChatMixin:
         channel = _get_channel(access, message)
         content = {**conversation_blocks.build_payload(channel, message, attempt.marker), "user": user}
         del content["metadata"]
-        return self._call_write_method(access, attempt, "chat.postEphemeral", content, channel, "show")
+        return self._call_write_method(access, attempt, "chat.postEphemeral", content, channel, "post")
 
     def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
         """Fetch a user's profile. Requires the users:read scope, and users:read.email for the email."""

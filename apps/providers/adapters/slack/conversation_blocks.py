@@ -29,6 +29,7 @@ MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
 def build_payload(channel: str, message: Message, marker: str) -> dict[str, Any]:
     """Return the payload shared by chat.postMessage and chat.update. `blocks` is included even if empty."""
+    # Leave room for the title, which escaping can make five times longer ("&" becomes "&amp;").
     text = _format_text_with_mentions(message, MAX_TEXT_LENGTH - MAX_TITLE_LENGTH * 5)
     return {
         "channel": channel,
@@ -79,6 +80,7 @@ def _iter_blocks(message: Message) -> Iterator[Block]:
     if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
         yield SectionBlock(text=MarkdownTextObject(text=section_text))
     if message.facts:
+        # Truncate first, leaving room for escaping and the bold markup.
         fact_texts = [format_fact(raw_fact[: MAX_FACT_LENGTH // 6]) for raw_fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])
     if message.buttons:

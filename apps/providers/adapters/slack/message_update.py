@@ -19,8 +19,8 @@ def observe_update(access: ConnectionConfig, channel: str, call: ActionCall) -> 
     identity = {"message": hashlib.sha256(repr((text, dig(message, "blocks"))).encode()).hexdigest()[:32]}
     readings = {"text": sanitise_text(text)}
     if _has_target_content(message, call):
-        return Observation(ObservedState.DESIRED, "The message says what it should.", identity, readings)
-    return Observation(ObservedState.OTHER, f"The message says: “{sanitise_text(text)}”.", identity, readings)
+        return Observation(ObservedState.DESIRED, "The message is up to date.", identity, readings)
+    return Observation(ObservedState.OTHER, f"Current message text: “{sanitise_text(text)}”.", identity, readings)
 
 
 def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, Any]:

@@ -23,18 +23,18 @@ def classify_response(response: Response, error_text: str, channel: str, verb: s
     body = parse_body(response)
     if body is None:
         return ambiguous_outcome(
-            f"Slack answered {response.status} with something that is not one of its answers. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Slack returned {response.status} with an invalid response body. {UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     if body["ok"]:
         channel_id, ts = sanitise_text(body.get("channel") or channel), sanitise_text(body.get("ts"))
         evidence = {"channel": channel_id, "ts": ts}
-        message = f"Slack {past_tense} the message in {sanitise_text(channel)}."
+        message = f"Message {past_tense} in Slack channel {sanitise_text(channel)}."
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence)
     error_code = body.get("error")
     message = format_error("the message", body)
     if isinstance(error_code, str) and error_code in RATE_LIMIT_ERRORS:
-        return retry_later_outcome(f"{message} Nothing was {past_tense}; it asks to try again later.", response)
+        return retry_later_outcome(f"{message} Nothing was {past_tense}. Try again later.", response)
     if not isinstance(error_code, str) or error_code in AMBIGUOUS_ERRORS:
         return ambiguous_outcome(f"{message} {UNKNOWN_EFFECT_MESSAGE}", response)
     return rejected_outcome(f"{message} Nothing was {past_tense}.", response=response)

@@ -11,7 +11,8 @@ from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderErro
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 NO_HISTORY_ACCESS_MESSAGE = (
-    "Where the answer to a message is lost, the portal then has to ask a person whether it was posted."
+    "Without history access, you will need to confirm manually whether a message was posted if Slack's "
+    "response is lost."
 )
 
 
@@ -21,13 +22,14 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         response = API.read(access, "/api/auth.test", method="POST")
         body = parse_body(response) if response.ok else None
         if body is None:
-            raise API.build_read_error(access, response, "Who the bot is")
+            raise API.build_read_error(access, response, "The bot's identity")
         if not body["ok"]:
-            raise AccessDeniedError(format_error("signing in", body))
+            raise AccessDeniedError(format_error("the authentication request", body))
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     sign_in_message = (
-        f"Signed in to {sanitise_text(body.get('team') or 'Slack')} as {sanitise_text(body.get('user') or 'the bot')}."
+        f"Authenticated with {sanitise_text(body.get('team') or 'Slack')} as "
+        f"{sanitise_text(body.get('user') or 'the bot')}."
     )
     findings = [
         Finding("ok", sign_in_message, "sign-in"),
@@ -40,21 +42,21 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_scopes(scopes_header: str) -> list[Finding]:
     scopes = {scope.strip() for scope in scopes_header.split(",") if scope.strip()}
     if not scopes:
-        message = "Slack does not tell which scopes the app has; posting needs chat:write."
+        message = "Slack did not return the app's scopes. Posting requires chat:write."
         return [Finding("ok", message, "rights")]
     if "chat:write" not in scopes:
-        return [Finding("error", "The bot may not post: its app lacks the scope chat:write.", "rights")]
-    return [Finding("ok", "The bot may post, answer and change its messages (chat:write).", "rights")]
+        return [Finding("error", "The bot cannot post because the app is missing the chat:write scope.", "rights")]
+    return [Finding("ok", "The bot can post, reply and edit its messages (chat:write).", "rights")]
 
 
 def _check_token_type(access: ConnectionConfig) -> list[Finding]:
     """Warn about rotating tokens and user tokens, which are recognised by their prefix."""
     token = str(access.credentials.get("bot_token", "")).strip()
     if token.startswith("xoxe."):
-        message = "The bot token rotates: it ends after 12 hours. Switch token rotation off for this app."
+        message = "This is a rotating token, which expires after 12 hours. Disable token rotation for the app."
         return [Finding("warning", message, "expiry")]
     if token.startswith("xoxp-"):
-        message = "This is a person's token: messages go out in that person's name. Use the app's bot token (xoxb-…)."
+        message = "This is a user token, so messages are posted as that user. Use the app's bot token (xoxb-…)."
         return [Finding("warning", message, "token")]
     return []
 
@@ -62,7 +64,7 @@ def _check_token_type(access: ConnectionConfig) -> list[Finding]:
 def _check_signing_secret(access: ConnectionConfig) -> list[Finding]:
     if access.credentials.get("signing_secret"):
         return []
-    message = "Without a signing secret no button and no slash command of Slack is believed; messages work without."
+    message = "Slack buttons and slash commands require a signing secret. Messages can be posted without one."
     return [Finding("warning", message, "signing-secret")]
 
 
@@ -80,12 +82,14 @@ def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
     except ProviderError as error:
         return [Finding("warning", str(error), "channel")]
     if dig(channel_info, "is_archived"):
-        return [Finding("error", f"The channel {sanitise_text(channel)} is archived. Choose another one.", "channel")]
+        return [
+            Finding("error", f"Channel {sanitise_text(channel)} is archived. Choose a different channel.", "channel")
+        ]
     if dig(channel_info, "is_member") is False:
-        message = f"The app is not in the channel {sanitise_text(channel)}. Invite it there."
+        message = f"The app is not a member of {sanitise_text(channel)}. Invite the app to the channel."
         return [Finding("error", message, "channel")]
     return [
-        Finding("ok", f"The channel {sanitise_text(dig(channel_info, 'name') or channel)} is there.", "channel"),
+        Finding("ok", f"Found channel {sanitise_text(dig(channel_info, 'name') or channel)}.", "channel"),
         _check_history_access(access, resolved_id),
     ]
 
@@ -95,4 +99,4 @@ def _check_history_access(access: ConnectionConfig, channel: str) -> Finding:
         call_read_method(access, "conversations.history", {"channel": channel, "limit": 1})
     except ProviderError as error:
         return Finding("warning", f"{error} {NO_HISTORY_ACCESS_MESSAGE}", "history")
-    return Finding("ok", "The channel can be read back, so no message is posted twice.", "history")
+    return Finding("ok", "The app can read the channel history, which prevents duplicate posts.", "history")

@@ -35,16 +35,16 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 
 MESSAGE_TS_RE = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
 CHANNEL_PARAMETER = Parameter(
-    "channel", "Channel", required=False, help="Id or name; the connection's channel when empty."
+    "channel", "Channel", required=False, help="The channel ID or name. Defaults to the connection's channel."
 )
-MESSAGE_HELP = "Slack's name of it, such as 1712345678.000100."
+MESSAGE_HELP = "A Slack message timestamp, such as 1712345678.000100."
 POST = Action(
     name="post",
     title="Post a message",
     parameters=(Parameter("text", "Text"), CHANNEL_PARAMETER, *blocks.RICH_MESSAGE_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="A message cannot be unread. Post a correction.",
+    undo="Post a correction. The message may already have been read.",
     usual_seconds=1,
     gives_up_seconds=30,
     settle_seconds=2,
@@ -52,19 +52,19 @@ POST = Action(
 REPLY = replace(
     POST,
     name="reply",
-    title="Answer in a thread",
+    title="Reply in a thread",
     parameters=(
-        Parameter("thread", "Thread", help=f"Of its first message. {MESSAGE_HELP}"),
+        Parameter("thread", "Thread", help=f"The thread's parent message. {MESSAGE_HELP}"),
         Parameter("text", "Text"),
         CHANNEL_PARAMETER,
-        Parameter("broadcast", "Show in the channel too", kind="yes_no", required=False),
+        Parameter("broadcast", "Also send to channel", kind="yes_no", required=False),
         *blocks.RICH_MESSAGE_PARAMETERS,
     ),
 )
 UPDATE = replace(
     POST,
     name="update",
-    title="Change a message in place",
+    title="Edit a message",
     parameters=(
         Parameter("message", "Message", help=MESSAGE_HELP),
         Parameter("text", "Text"),
@@ -72,7 +72,7 @@ UPDATE = replace(
         *blocks.RICH_MESSAGE_PARAMETERS,
     ),
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Change the message again; who has read it has read it.",
+    undo="Edit the message again. The previous text may already have been read.",
 )
 
 
@@ -86,7 +86,7 @@ class Slack(SlackChatMixin, Provider):
         Field(
             "channel",
             "Channel",
-            help="Where messages go when nothing else is said; an id works best.",
+            help="The default channel for messages. A channel ID is recommended.",
             placeholder="C0123456789",
         ),
     )
@@ -94,20 +94,20 @@ class Slack(SlackChatMixin, Provider):
         Field(
             "bot_token",
             "Bot token",
-            help="Scopes: chat:write, channels:history (groups:history when private).",
+            help="Required scopes: chat:write and channels:history (groups:history for a private channel).",
             placeholder="xoxb-…",
         ),
         Field(
             "signing_secret",
             "Signing secret",
             required=False,
-            help="To trust the buttons, slash commands and events that Slack sends to the portal.",
+            help="Used to verify button clicks, slash commands and events from Slack.",
         ),
         Field(
             "app_token",
             "App-level token",
             required=False,
-            help="For Socket Mode, where Slack cannot reach the portal. Scope: connections:write.",
+            help="Enables Socket Mode if Slack cannot reach the portal. Required scope: connections:write.",
             placeholder="xapp-…",
         ),
     )
@@ -122,7 +122,7 @@ class Slack(SlackChatMixin, Provider):
             return errors
         ts_parameter = "message" if call.action == UPDATE.name else "thread"
         if call.action != POST.name and not MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
-            return (f"“{ts_parameter}” must be Slack's name of a message, such as 1712345678.000100.",)
+            return (f"“{ts_parameter}” must be a Slack message timestamp, such as 1712345678.000100.",)
         return blocks.validate_message(call.parameters)
 
     def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
@@ -170,7 +170,7 @@ class Slack(SlackChatMixin, Provider):
             return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
         if observation.seen is ObservedState.OTHER:
             return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
-        message = f"Slack confirmed the message. It could not be read back: {observation.summary}"
+        message = f"Slack accepted the message, but it could not be verified: {observation.summary}"
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
     def has_line(self, access: ConnectionConfig) -> bool:
@@ -185,7 +185,7 @@ class Slack(SlackChatMixin, Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
-        return ("Messages that were posted stay in Slack.",)
+        return ("Posted messages remain in Slack.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return a URL that opens the channel in Slack."""

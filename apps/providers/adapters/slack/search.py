@@ -44,7 +44,9 @@ class SearchResult:
             return Observation(ObservedState.DESIRED, self.reason, {"message": "posted"}, {"ts": self.ts})
         if self.status is SearchStatus.ABSENT:
             return Observation(ObservedState.OTHER, self.reason, {"message": "absent"})
-        return Observation(ObservedState.UNREADABLE, f"Whether the message was posted cannot be told. {self.reason}")
+        return Observation(
+            ObservedState.UNREADABLE, f"Could not determine whether the message was posted. {self.reason}"
+        )
 
 
 def find_by_marker(access: ConnectionConfig, channel: str, marker: str, text: str, thread: str = "") -> SearchResult:
@@ -69,11 +71,11 @@ def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> Any:
     try:
         body = call_read_method(access, "conversations.replies", {**base_query, "ts": ts, "limit": 1})
     except AccessDeniedError as error:
-        raise ProviderError(f"Slack shows no message {ts} in {channel}. {error}") from error
+        raise ProviderError(f"Slack message {ts} not found in {channel}. {error}") from error
     for message in _require_messages(body):
         if dig(message, "ts") == ts:
             return message
-    raise ProviderError(f"Slack shows no message {ts} in {channel}.")
+    raise ProviderError(f"Slack message {ts} not found in {channel}.")
 
 
 def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
@@ -93,8 +95,8 @@ def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
     if matching_id:
         return matching_id
     raise ProviderError(
-        f"Slack shows the app no channel called “{name}”. Enter the channel's id instead; a private one is found by "
-        "its name only with the scope groups:read."
+        f"Slack channel “{name}” not found. Enter the channel ID instead. Finding a private channel by name "
+        "requires the groups:read scope."
     )
 
 
@@ -114,12 +116,13 @@ def _find_channel_id(access: ConnectionConfig, name: str, channel_types: str) ->
 
 
 def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchResult:
-    fallback = SearchResult(SearchStatus.ABSENT, "No message with our marker is there.")
+    """Return the message with the marker or, failing that, an unmarked message with the same text."""
+    fallback = SearchResult(SearchStatus.ABSENT, "No message from this step was found in Slack.")
     for message in messages:
         if _get_marker(message) == marker:
-            return SearchResult(SearchStatus.PRESENT, "The message is there.", str(dig(message, "ts") or ""))
+            return SearchResult(SearchStatus.PRESENT, "The message was found in Slack.", str(dig(message, "ts") or ""))
         if normalise_text(dig(message, "text")) == normalise_text(text) and not dig(message, "metadata"):
-            reason = "A message with this text, but without a marker, is there: it may be ours or not."
+            reason = "A message with the same text exists, but it may not be from this step."
             fallback = SearchResult(SearchStatus.TWIN, reason, str(dig(message, "ts") or ""))
     return fallback
 
@@ -143,7 +146,7 @@ def _require_messages(body: Any) -> list[Any]:
     """Return the body's `messages`. Raises ProviderError if absent, so that missing never reads as empty."""
     messages = dig(body, "messages")
     if not isinstance(messages, list):
-        raise ProviderError("Slack answered with something that is not a list of messages.")
+        raise ProviderError("Slack returned an invalid message list.")
     return messages
 
 

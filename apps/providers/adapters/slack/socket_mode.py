@@ -60,7 +60,7 @@ def listen(access: ConnectionConfig, handle_delivery: DeliveryHandler, should_co
         watchdog.join()
         connection.disconnect()
     if connection.failure_reason:
-        raise ProviderError(f"The line to Slack broke: {connection.failure_reason}")
+        raise ProviderError(f"The Socket Mode connection to Slack was lost: {connection.failure_reason}")
 
 
 class _GuardedConnection(Connection):
@@ -95,10 +95,10 @@ class _GuardedConnection(Connection):
             status, accept_header = _read_handshake(sock)
         except (OSError, ValueError, HTTPException) as error:
             sock.close()
-            raise ProviderError(f"Slack did not open the line ({error}).") from None
+            raise ProviderError(f"Could not open a Socket Mode connection to Slack ({error}).") from None
         if status != 101 or accept_header != _compute_accept_header(key):
             sock.close()
-            raise ProviderError(f"Slack did not open the line: it answered {status}.")
+            raise ProviderError(f"The Socket Mode handshake failed: Slack returned {status}.")
         self.sock = _RaiseOnEofSocket(sock)  # type: ignore[assignment]
 
     def stop(self) -> None:
@@ -139,7 +139,7 @@ class _RaiseOnEofSocket:
     def recv(self, size: int) -> bytes:
         """Return the next bytes. Raises ConnectionResetError on EOF."""
         if not (chunk := self._sock.recv(size)):
-            raise ConnectionResetError("it was ended by the other side")
+            raise ConnectionResetError("connection closed by peer")
         return chunk
 
     def wake(self) -> None:
@@ -171,7 +171,7 @@ def _run_watchdog(connection: _GuardedConnection, should_continue: ShouldContinu
             return
         connection.check_state()
         if not connection.is_active():
-            connection.failure_reason = connection.failure_reason or "it no longer answered"
+            connection.failure_reason = connection.failure_reason or "the connection stopped responding"
             connection.read_state.terminated = True
             return
 
@@ -185,10 +185,10 @@ def _request_socket_url(access: ConnectionConfig) -> str:
     response = API.read(access, "/api/apps.connections.open", method="POST")
     body = parse_body(response) if response.ok else None
     if body is None:
-        raise API.build_read_error(access, response, "Where to connect for Socket Mode")
+        raise API.build_read_error(access, response, "The Socket Mode URL")
     if not body["ok"]:
-        raise AccessDeniedError(format_error("to open a line (apps.connections.open)", body))
+        raise AccessDeniedError(format_error("the Socket Mode request (apps.connections.open)", body))
     url = str(body.get("url") or "")
     if not url.startswith("wss://") and not access.base_url.startswith("http://"):
-        raise ProviderError("Slack named an address without encryption for Socket Mode. Nothing was sent there.")
+        raise ProviderError("Slack returned an unencrypted Socket Mode URL. The connection was not opened.")
     return url

@@ -94,7 +94,7 @@ def sanitize_payload(payload: Any) -> dict[str, Any]:
     Raises ValueError unless the payload is an object with a `type`.
     """
     if not isinstance(payload, dict) or not isinstance(payload.get("type"), str):
-        raise ValueError("A delivery of Slack is an object that says what it is.")
+        raise ValueError("A Slack payload must be an object with a type.")
     sanitized = {name: value for name, value in payload.items() if name != "token"}
     if not str(sanitized.get("response_url", RESPONSE_URL_PREFIX)).startswith(RESPONSE_URL_PREFIX):
         del sanitized["response_url"]
@@ -163,11 +163,11 @@ def _parse_form(body: bytes) -> Any:
     )
     fields = dict(pairs)
     if len(fields) != len(pairs):
-        raise ValueError("A field stands there twice.")
+        raise ValueError("Duplicate form field.")
     if "payload" in fields:
         return parse_strict_json(fields["payload"])
     if "command" not in fields:
-        raise ValueError("The form is no slash command.")
+        raise ValueError("The form is not a slash command.")
     return {**fields, "type": SLASH_COMMAND}
 
 

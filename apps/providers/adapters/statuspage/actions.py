@@ -7,21 +7,25 @@ from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Re
 
 OPEN_STATUSES = ("investigating", "identified", "monitoring")
 IMPACTS = ("none", "minor", "major", "critical")
-INCIDENT = Parameter("incident", "Incident", help="Statuspage's id, or the exact name of an incident that is open.")
-BODY = Parameter("body", "Text", help="What visitors and subscribers read.")
+INCIDENT = Parameter("incident", "Incident", help="The Statuspage incident ID, or the exact name of an open incident.")
+BODY = Parameter("body", "Message", help="Shown to visitors and subscribers.")
 COMPONENTS = Parameter(
-    "components", "Components", kind="json", required=False, help='State by name or id: {"API": "partial_outage"}.'
+    "components",
+    "Components",
+    kind="json",
+    required=False,
+    help='Statuses by component name or ID, for example {"API": "partial_outage"}.',
 )
-NOTIFY = Parameter("notify", "Tell subscribers", kind="yes_no", required=False, help="Yes unless said otherwise.")
+NOTIFY = Parameter("notify", "Notify subscribers", kind="yes_no", required=False, help="Defaults to yes.")
 
 CREATE = Action(
     name="create",
-    title="Open an incident on the status page",
+    title="Create a status page incident",
     parameters=(
         Parameter("name", "Name"),
         BODY,
         Parameter(
-            "status", "Status", kind="choice", choices=OPEN_STATUSES, required=False, help="Investigating when empty."
+            "status", "Status", kind="choice", choices=OPEN_STATUSES, required=False, help="Defaults to investigating."
         ),
         Parameter("impact", "Impact", kind="choice", choices=IMPACTS, required=False),
         COMPONENTS,
@@ -29,49 +33,56 @@ CREATE = Action(
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Resolve the incident, or delete it in Statuspage; subscribers have been told.",
+    undo="Resolve the incident or delete it in Statuspage. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 UPDATE = Action(
     name="update",
-    title="Add an update to an incident on the status page",
+    title="Update a status page incident",
     parameters=(
         INCIDENT,
         BODY,
-        Parameter("status", "Status", kind="choice", choices=OPEN_STATUSES, required=False, help="Stays when empty."),
+        Parameter(
+            "status",
+            "Status",
+            kind="choice",
+            choices=OPEN_STATUSES,
+            required=False,
+            help="Leave blank to keep the current status.",
+        ),
         COMPONENTS,
         NOTIFY,
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Correct the update in Statuspage; subscribers have been told.",
+    undo="Edit the update in Statuspage. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 RESOLVE = Action(
     name="resolve",
-    title="Resolve an incident on the status page",
+    title="Resolve a status page incident",
     parameters=(INCIDENT, BODY, NOTIFY),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Add an update with another status; subscribers have been told.",
+    undo="Post an update with a different status. Subscribers have already been notified.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,
 )
 COMPONENT_STATUS = Action(
     name="component_status",
-    title="Set the status of a component on the status page",
+    title="Set a status page component's status",
     parameters=(
-        Parameter("component", "Component", help="Its id or exact name."),
+        Parameter("component", "Component", help="The component ID or exact name."),
         Parameter("status", "Status", kind="choice", choices=COMPONENT_STATES),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Set the status that it had before.",
+    undo="Restore the previous status.",
     usual_seconds=2,
     gives_up_seconds=180,
     settle_seconds=2,

@@ -26,7 +26,7 @@ API = ApiClient(
 
 def get_page_path(access: ConnectionConfig) -> str:
     """Return the API path of the connection's page. Raises ProviderError."""
-    return f"/v1/pages/{quote_path_segment(access.settings.get('page_id'), 'a Statuspage page id')}"
+    return f"/v1/pages/{quote_path_segment(access.settings.get('page_id'), 'a Statuspage page ID')}"
 
 
 def get_json(
@@ -39,9 +39,10 @@ def get_json(
     response = API.read(access, f"{get_page_path(access)}{path}", query)
     if response.status in RATE_LIMIT_STATUSES:
         text = (
-            f"{subject} could not be read: Statuspage's limit of one request a second is used up ({response.status})."
+            f"{subject} could not be read: Statuspage's rate limit of one request per second was exceeded "
+            f"({response.status})."
         )
-        raise ProviderError(f"{text} Wait a minute and look again.")
+        raise ProviderError(f"{text} Try again in a minute.")
     if response.status == 404 and allow_missing:
         return None
     if not response.ok:
@@ -65,7 +66,7 @@ def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str)
     for page_number in range(1, MAX_PAGES + 1):
         body = get_json(access, path, {"page": page_number, size_param: PAGE_SIZE}, subject)
         if not isinstance(body, list):
-            raise ProviderError(f"{subject} could not be read: Statuspage answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: expected a list in Statuspage's response.")
         yield from (row for row in body if isinstance(row, dict))
         if len(body) < PAGE_SIZE:
             return
@@ -73,7 +74,7 @@ def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str)
 
 def list_components(access: ConnectionConfig) -> list[dict[str, Any]]:
     """Return the page's components. Raises ProviderError."""
-    return list(paginate(access, "/components", "per_page", "The list of components"))
+    return list(paginate(access, "/components", "per_page", "The component list"))
 
 
 def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
@@ -83,9 +84,9 @@ def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
     ]
     if len(matches) == 1 and isinstance(matches[0].get("id"), str):
         return matches[0]
-    count_text = "no component" if not matches else "several components"
-    advice = "Correct its name." if not matches else "Give its id instead."
-    raise AccessDeniedError(f"Statuspage's page has {count_text} called “{sanitise_text(id_or_name)}”. {advice}")
+    count_text = "no component" if not matches else "multiple components"
+    advice = "Check the name." if not matches else "Use the component ID instead."
+    raise AccessDeniedError(f"The status page has {count_text} named “{sanitise_text(id_or_name)}”. {advice}")
 
 
 def resolve_component_ids(access: ConnectionConfig, statuses: Mapping[str, str]) -> dict[str, str]:
@@ -102,7 +103,7 @@ def resolve_component_ids(access: ConnectionConfig, statuses: Mapping[str, str])
         ]
         if len(ids) != 1:
             raise AccessDeniedError(
-                f"Statuspage's page has no single component called “{sanitise_text(name)}”. Correct its name."
+                f"“{sanitise_text(name)}” must match exactly one component on the status page. Check the name."
             )
         statuses_by_id[ids[0]] = status
     return statuses_by_id

@@ -28,7 +28,8 @@ def classify_incident_response(
     incident_id = dig(body, "id")
     if not isinstance(incident_id, str) or any(dig(body, name) != value for name, value in expected_fields.items()):
         return ambiguous_outcome(
-            f"Statuspage answered {response.status}, but does not show what was asked for. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Statuspage returned {response.status}, but the response does not show the requested change. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     evidence = {"incident": sanitise_text(incident_id), "status": sanitise_text(dig(body, "status"))}
@@ -46,26 +47,27 @@ def classify_component_response(
     body = response.json()
     if (dig(body, "id"), dig(body, "status")) != (component_id, status):
         return ambiguous_outcome(
-            f"Statuspage answered {response.status}, but does not show {name} as {status}. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Statuspage returned {response.status}, but the response does not show {name} as {status}. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    text = f"Statuspage shows {name} as {format_status(status)}."
+    text = f"Set {name} to {format_status(status)} in Statuspage."
     return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"component": component_id})
 
 
 def format_status(status: Any) -> str:
-    return sanitise_text(status).replace("_", " ") or "nothing"
+    return sanitise_text(status).replace("_", " ") or "unknown"
 
 
 def _classify_error(response: Response, error_text: str, operation: str) -> Outcome:
     if response.status in RATE_LIMIT_STATUSES:
         text = (
-            f"Statuspage takes one request a second and this was one too many ({response.status}). Nothing was changed."
+            f"Statuspage's rate limit of one request per second was exceeded ({response.status}). Nothing was changed."
         )
         return retry_later_outcome(text, response, RATE_LIMIT_WAIT_SECONDS)
     if response.status == 404:
-        text = f"Statuspage does not find the page, the incident or the component when asked to {operation}."
+        text = f"Could not {operation}: the page, incident or component was not found in Statuspage."
         return rejected_outcome(
-            f"{text} Nothing was changed. Check the page id and what the key may see.", response=response
+            f"{text} Nothing was changed. Check the page ID and the API key's access.", response=response
         )
     return classify_error_response(response, operation, error_text)

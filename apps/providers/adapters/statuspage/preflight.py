@@ -9,9 +9,9 @@ from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderErro
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 PERMISSIONS_MESSAGE = (
-    "Statuspage has no keys with fewer rights: a key may do everything on every page that its owner manages."
+    "Statuspage does not offer restricted keys. This key has full access to every page that its owner manages."
 )
-RATE_LIMIT_MESSAGE = "Statuspage takes 60 requests a minute from a key, also from other programs that use it."
+RATE_LIMIT_MESSAGE = "Rate limit: 60 requests per minute, shared with any other integrations that use this key."
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
@@ -22,15 +22,17 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         open_incidents = list(iter_unresolved_incidents(access))
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    results = [Finding("ok", f"Signed in; the page {sanitise_text(dig(page, 'name') or 'is')} is there.", "sign-in")]
+    results = [
+        Finding("ok", f"Authenticated. Found page {sanitise_text(dig(page, 'name') or '(unnamed)')}.", "sign-in")
+    ]
     names = ", ".join(sanitise_text(component.get("name")) for component in page_components[:10])
     if page_components:
-        results.append(Finding("ok", f"It has {len(page_components)} components: {names}.", "components"))
+        results.append(Finding("ok", f"Components ({len(page_components)}): {names}.", "components"))
     else:
-        results.append(Finding("warning", "It has no components, so their status cannot be set.", "components"))
+        results.append(Finding("warning", "No components found, so component statuses cannot be set.", "components"))
     for incident in open_incidents[:3]:
         text = (
-            f"The incident “{sanitise_text(incident.get('name'))}” is open there "
+            f"The page has an open incident: “{sanitise_text(incident.get('name'))}” "
             f"({format_status(incident.get('status'))})."
         )
         results.append(Finding("warning", text, "open"))

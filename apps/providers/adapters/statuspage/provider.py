@@ -48,10 +48,14 @@ class Statuspage(StatusPageProvider):
     slug = "statuspage"
     name = "Statuspage"
     default_base_url = API.default_base_url
-    settings = (
-        Field("page_id", "Page id", help="In the address of the page's management.", placeholder="abc123def456"),
+    settings = (Field("page_id", "Page ID", help="Found in the page's management URL.", placeholder="abc123def456"),)
+    credentials = (
+        Field(
+            "api_key",
+            "API key",
+            help="The key of a user who manages the page. In Statuspage, go to your avatar → API info.",
+        ),
     )
-    credentials = (Field("api_key", "API key", help="Of a user who manages the page: avatar → API info."),)
     actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)
     roles = ("status",)
     component_states = COMPONENT_STATES
@@ -69,19 +73,19 @@ class Statuspage(StatusPageProvider):
         if call.action == "resolve":
             return _observe_resolution(access, call)
         if not attempt:  # the target may be created by an earlier step of the run
-            return Observation(
-                ObservedState.OTHER, "Nothing has been written to the status page yet.", {"written": "no"}
-            )
+            return Observation(ObservedState.OTHER, "Not posted to the status page yet.", {"written": "no"})
         if call.action == "create":
             incident = find_incident_by_marker(access, attempt.marker)
         else:
             incident = find_incident(access, call.parameters["incident"])
             incident = incident if has_marker(incident, attempt.marker) else None
         if not incident:
-            return Observation(ObservedState.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
+            return Observation(
+                ObservedState.OTHER, "No post from this step was found on the status page.", {"written": "no"}
+            )
         text = (
-            f"It is on the incident “{sanitise_text(incident.get('name'))}”, "
-            f"{outcomes.format_status(incident.get('status'))} now."
+            f"Posted to incident “{sanitise_text(incident.get('name'))}” (current status: "
+            f"{outcomes.format_status(incident.get('status'))})."
         )
         return Observation(
             ObservedState.DESIRED, text, {"written": "yes"}, {"incident": sanitise_text(incident.get("id"))}
@@ -96,7 +100,10 @@ class Statuspage(StatusPageProvider):
             return self._create_incident(access, call, attempt)
         incident = read_status_page_prerequisite(lambda: find_incident(access, call.parameters["incident"]))
         if incident is None or not isinstance(incident.get("id"), str):
-            text = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}”. Nothing was sent."
+            text = (
+                f"Incident “{sanitise_text(call.parameters['incident'])}” not found on the status page. Nothing "
+                "was sent."
+            )
             return rejected_outcome(text, needs_operator=True)
         return self._update_incident(access, call, attempt, incident)
 
@@ -124,8 +131,8 @@ class Statuspage(StatusPageProvider):
         return outcomes.classify_incident_response(
             response,
             get_error_text(access, response),
-            f"open the incident “{name}”",
-            f"Statuspage opened “{name}”.",
+            f"create incident “{name}”",
+            f"Created incident “{name}” in Statuspage.",
             expected_fields,
         )
 
@@ -134,7 +141,7 @@ class Statuspage(StatusPageProvider):
     ) -> Outcome:
         body, name = _build_update_body(access, call), sanitise_text(incident.get("name"))
         if call.action == "resolve":
-            operation, success_message = f"resolve “{name}”", f"Statuspage shows “{name}” as resolved."
+            operation, success_message = f"resolve “{name}”", f"Resolved “{name}” in Statuspage."
             body["status"] = "resolved"
             # Whether resolving resets the components is undocumented, so reset them explicitly.
             body["components"] = {
@@ -142,7 +149,7 @@ class Statuspage(StatusPageProvider):
                 for affected_component in incident.get("components") or []
             }
         else:
-            operation, success_message = f"update “{name}”", f"Statuspage added the update to “{name}”."
+            operation, success_message = f"update “{name}”", f"Posted an update to “{name}” in Statuspage."
             body["metadata"] = build_marked_metadata(incident, attempt.marker, "update")
             if call.parameters.get("status"):
                 body["status"] = call.parameters["status"]
@@ -181,7 +188,7 @@ def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observatio
     target_component = get_component(access, call.parameters["component"])
     status = target_component.get("status")
     if not isinstance(status, str):
-        return Observation(ObservedState.UNREADABLE, "Statuspage does not tell the component's status.")
+        return Observation(ObservedState.UNREADABLE, "Statuspage did not return the component's status.")
     observed_state = ObservedState.DESIRED if status == call.parameters["status"] else ObservedState.OTHER
     return Observation(
         observed_state,
@@ -193,11 +200,11 @@ def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observatio
 def _observe_resolution(access: ConnectionConfig, call: ActionCall) -> Observation:
     incident = find_incident(access, call.parameters["incident"])
     if incident is None:
-        text = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}” yet."
+        text = f"Incident “{sanitise_text(call.parameters['incident'])}” is not on the status page yet."
         return Observation(ObservedState.OTHER, text, {"resolved": "no"})
     status = incident.get("status")
     if not isinstance(status, str):
-        return Observation(ObservedState.UNREADABLE, "Statuspage does not tell the incident's status.")
+        return Observation(ObservedState.UNREADABLE, "Statuspage did not return the incident's status.")
     is_closed = status in CLOSED_STATUSES
     text = f"“{sanitise_text(incident.get('name'))}” is {outcomes.format_status(status)}."
     return Observation(

@@ -48,7 +48,7 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
     open_matches = [incident for incident in iter_unresolved_incidents(access) if incident.get("name") == id_or_name]
     if len(open_matches) > 1:
         raise AccessDeniedError(
-            f"Several open incidents are called “{sanitise_text(id_or_name)}”. Give the incident's id instead."
+            f"Multiple open incidents are named “{sanitise_text(id_or_name)}”. Use the incident ID instead."
         )
     if open_matches:
         return open_matches[0]
@@ -57,7 +57,7 @@ def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] |
 
 def iter_unresolved_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
     """Yield the unresolved incidents. Raises ProviderError."""
-    return paginate(access, "/incidents/unresolved", "per_page", "The list of open incidents")
+    return paginate(access, "/incidents/unresolved", "per_page", "The unresolved incident list")
 
 
 def _iter_unresolved_then_all(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
@@ -67,4 +67,4 @@ def _iter_unresolved_then_all(access: ConnectionConfig) -> Iterator[dict[str, An
 
 
 def _iter_all_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
-    return paginate(access, "/incidents", "limit", "The list of incidents")
+    return paginate(access, "/incidents", "limit", "The incident list")

@@ -21,12 +21,11 @@ def fetch_balance(access: ConnectionConfig) -> dict[str, Any]:
     if response.ok:
         body = response.json()
         if dig(body, "object") != "balance" or not isinstance(dig(body, "livemode"), bool):
-            raise ProviderError(f"Stripe answered {response.status} with something that is not a balance.")
+            raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid balance.")
         return dict(body)
     if dig(_parse_json_or_none(response), "error", "code") == "more_permissions_required":
         raise ProviderError(
-            "The balance could not be read: the key lacks the right to read it. "
-            "Give the restricted key “Balance: Read” in Stripe's dashboard."
+            "The key does not have permission to read the balance. Grant it “Balance: Read” in the Stripe Dashboard."
         )
     raise API.build_read_error(access, response, "The balance")
 
@@ -48,11 +47,12 @@ def fetch_list_page(
     if response.ok:
         body = response.json()
         if not isinstance(rows := dig(body, "data"), list):
-            raise ProviderError(f"Stripe answered {response.status} with something that is not a list.")
+            raise ProviderError(f"Stripe returned {response.status}, but the response is not a valid list.")
         return rows, bool(dig(body, "has_more"))
     if dig(_parse_json_or_none(response), "error", "code") == "more_permissions_required":
         raise ProviderError(
-            f"{subject} could not be read: the key lacks the right. Give it “{permission}” in the dashboard."
+            f"{subject} could not be read: the key is missing a permission. Grant it “{permission}” in the "
+            "Stripe Dashboard."
         )
     raise API.build_read_error(access, response, subject)
 

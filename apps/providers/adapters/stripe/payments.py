@@ -25,7 +25,7 @@ def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping
     charges: list[Any] = []
     has_more = True
     for _ in range(MAX_PAGES):
-        rows, has_more = fetch_list_page(access, "/v1/charges", query, "The payments", "Charges: Read")
+        rows, has_more = fetch_list_page(access, "/v1/charges", query, "Payments", "Charges: Read")
         charges += rows
         if not has_more or not rows:
             break

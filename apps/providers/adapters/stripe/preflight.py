@@ -8,8 +8,8 @@ from apps.providers.adapters.stripe.client import fetch_balance
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
 SECRET_KEY_MESSAGE = (
-    "This is a secret key (sk_…). Unless its permissions were chosen when it was made, it may do everything in Stripe. "  # noqa: S105
-    "Enter one that has “Balance: Read” only."
+    "This is a secret key (sk_…), which may have full access to Stripe. Use a key that is restricted to "  # noqa: S105
+    "“Balance: Read”."
 )
 PUBLISHABLE_KEY_MESSAGE = "This is a publishable key, which cannot read the balance. Enter a restricted key (rk_…)."
 
@@ -24,7 +24,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     mode = "live" if body["livemode"] else "test"
-    results = [Finding("ok", f"Signed in; the balance of the {mode} mode can be read.", "sign-in")]
+    results = [Finding("ok", f"Authenticated. The key can read the {mode} mode balance.", "sign-in")]
     if mode_error := validate_mode(access, body):
         results.append(Finding("error", mode_error, "mode"))
     if api_key.startswith("sk_"):
@@ -37,4 +37,7 @@ def validate_mode(access: ConnectionConfig, body: dict[str, Any]) -> str:
     expected_mode, mode = access.settings.get("mode") or "", "live" if body["livemode"] else "test"
     if expected_mode in ("", mode):
         return ""
-    return f"The key is one of Stripe's {mode} mode, but the connection says {expected_mode}. Enter the other key."
+    return (
+        f"This is a {mode} mode key, but the connection is set to {expected_mode} mode. Enter a {expected_mode} "
+        "mode key."
+    )

@@ -8,8 +8,8 @@ from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_c
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, InlineTimestampScheme
 
-BALANCE = Check("balance", "The balance can be read")
-PAYMENT_FAILURES = Check("payment_failures", "Failed payments", unit="%", resolution_seconds=60)
+BALANCE = Check("balance", "Balance is available")
+PAYMENT_FAILURES = Check("payment_failures", "Payment failure rate", unit="%", resolution_seconds=60)
 
 
 class Stripe(ReadOnlyProvider):
@@ -25,7 +25,7 @@ class Stripe(ReadOnlyProvider):
             required=False,
             kind="choice",
             choices=("live", "test"),
-            help="Whether the key is for real payments; an answer of the other mode fails the check.",
+            help="The check fails if the key belongs to a different mode.",
         ),
     )
     credentials = (
@@ -54,6 +54,6 @@ class Stripe(ReadOnlyProvider):
         body = fetch_balance(access)
         if mode_error := preflight.validate_mode(access, body):
             return CheckResult(False, mode_error, (("failed", mode_error),))
-        currency_list = ", ".join(list_currencies(body)) or "no currency yet"
-        text = f"Stripe answers with the {'live' if body['livemode'] else 'test'} balance ({currency_list})."
+        currency_list = ", ".join(list_currencies(body)) or "no currencies yet"
+        text = f"Stripe returned the {'live' if body['livemode'] else 'test'} mode balance ({currency_list})."
         return CheckResult(True, text, (("done", text),))

@@ -35,7 +35,7 @@ API = ApiClient(
     SERVICE_URL,
     lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', DISPLAY_NAME)}"},
 )
-LOGIN_API = ApiClient("Microsoft's sign-in", "https://login.microsoftonline.com", lambda access: {})
+LOGIN_API = ApiClient("Microsoft Entra ID", "https://login.microsoftonline.com", lambda access: {})
 _token_cache: dict[str, tuple[str, float]] = {}  # credential hash -> (token, expiry as Unix time)
 
 
@@ -62,14 +62,14 @@ def post_card(
     activity_id = dig(payload, "id") if thread else dig(payload, "activityId")
     if not isinstance(activity_id, str) or not activity_id:
         return ambiguous_outcome(
-            f"{DISPLAY_NAME} answered {response.status}, but named no message. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"{DISPLAY_NAME} returned {response.status}, but no message ID. {UNKNOWN_EFFECT_MESSAGE}", response
         )
     evidence = {
         "channel": sanitise_text(channel),
         "id": f"{thread.partition('/')[0]}/{activity_id}" if thread else activity_id,
     }
     return Outcome(
-        OutcomeKind.SUCCEEDED, f"{DISPLAY_NAME} posted the message.", status=response.status, evidence=evidence
+        OutcomeKind.SUCCEEDED, f"Message posted in {DISPLAY_NAME}.", status=response.status, evidence=evidence
     )
 
 
@@ -81,10 +81,10 @@ def update_card(
     path = f"{_build_conversation_path(channel, message_id)}/activities/{quote(message_id.rpartition('/')[2], safe='')}"
     response = API.mutate(bot_access, attempt, "PUT", path, body=cards.wrap_in_activity(card))
     if not response.ok:
-        return _classify_error(bot_access, response, "change the message")
+        return _classify_error(bot_access, response, "update the message")
     evidence = {"channel": sanitise_text(channel), "id": message_id}
     return Outcome(
-        OutcomeKind.SUCCEEDED, f"{DISPLAY_NAME} changed the message.", status=response.status, evidence=evidence
+        OutcomeKind.SUCCEEDED, f"Message updated in {DISPLAY_NAME}.", status=response.status, evidence=evidence
     )
 
 
@@ -93,21 +93,21 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     channel = access.settings.get("channel", "").strip()
     try:
         bot_access = _with_access_token(access)
-        results = [Finding("ok", "The app may sign in.", "sign-in")]
+        results = [Finding("ok", "The app authenticated successfully.", "sign-in")]
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     if not channel:
-        text = "No channel is set. Enter its id (19:…@thread.tacv2), which stands in the link to the channel."
+        text = "No channel is set. Enter the channel ID (19:…@thread.tacv2), which you can find in the channel's link."
         return [*results, Finding("error", text, "channel")]
     try:
         response = API.read(bot_access, f"{_build_conversation_path(channel)}/pagedmembers", {"pageSize": 1})
         if not response.ok:
-            raise API.build_read_error(bot_access, response, f"The channel {sanitise_text(channel)}")
+            raise API.build_read_error(bot_access, response, f"Channel {sanitise_text(channel)}")
     except ProviderError as error:
         return [*results, Finding("error", f"{error} Add the app to the channel's team.", "channel")]
     return [
         *results,
-        Finding("ok", "The app is in the channel. It may post, answer and change its messages.", "channel"),
+        Finding("ok", "The app is a member of the channel and can post, reply and edit its messages.", "channel"),
     ]
 
 
@@ -128,14 +128,12 @@ def _with_access_token(access: ConnectionConfig) -> ConnectionConfig:
 
     The token is added to the credentials so that it is redacted like them. Raises ProviderError.
     """
-    app_id, secret = (
-        str(access.credentials.get("app_id") or "").strip(),
-        require_credential(access, "app_secret", DISPLAY_NAME),
-    )
+    app_id = str(access.credentials.get("app_id") or "").strip()
+    secret = require_credential(access, "app_secret", DISPLAY_NAME)
     tenant = str(access.credentials.get("tenant") or "").strip() or DEFAULT_TENANT
     if not app_id:
         raise NotSentError(
-            f"The connection to {DISPLAY_NAME} has no “app_id”. Nothing was sent; enter it in the connection."
+            f"The {DISPLAY_NAME} connection is missing “app_id”. Nothing was sent. Add the app ID to the connection."
         )
     cache_key = hashlib.sha256("\n".join((access.base_url, tenant, app_id, secret)).encode()).hexdigest()
     token, expires_at = _token_cache.get(cache_key, ("", 0.0))
@@ -156,13 +154,13 @@ def _fetch_token(access: ConnectionConfig, tenant: str, app_id: str, secret: str
         error_text = redact(
             sanitise_text(dig(response.json(), "error_description")), extract_secrets(access.credentials)
         )
-        reason = f"Microsoft does not let the app sign in ({response.status}): “{error_text}”."
-        raise AccessDeniedError(f"{reason} Check its id, its secret and the tenant.")
+        reason = f"Microsoft rejected the app's credentials ({response.status}): “{error_text}”."
+        raise AccessDeniedError(f"{reason} Check the app ID, app secret and tenant.")
     if not response.ok:
-        raise LOGIN_API.build_read_error(login_access, response, "A token for the app")
+        raise LOGIN_API.build_read_error(login_access, response, "The app's access token")
     token, expires_in = dig(response.json(), "access_token"), dig(response.json(), "expires_in")
     if not isinstance(token, str) or not token:
-        raise ProviderError("Microsoft's sign-in answered without a token.")
+        raise ProviderError("Microsoft Entra ID did not return an access token.")
     return token, time.time() + (float(expires_in) if isinstance(expires_in, int | float) else 0.0)
 
 

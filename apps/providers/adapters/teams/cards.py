@@ -22,7 +22,7 @@ URL_RE = re.compile(r"https?://[^\s<>\"]+[^\s<>\".,;:!?)\]]")
 ACCOUNT_RE = re.compile(r"[^\s<>\"'&]{1,100}@[^\s<>\"'&@]{1,100}|[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 MARKUP_RE = re.compile(r"[<>&*_\[\]()`~#\\|]+")  # names in mentions are parsed as Markdown
 TEXT_BLOCK, OPEN_URL_ACTION = "TextBlock", "Action.OpenUrl"
-OPEN_BUTTON_LABEL = "Open the page"
+OPEN_BUTTON_LABEL = "Open link"
 
 
 def wrap_in_activity(card: dict[str, Any]) -> dict[str, Any]:

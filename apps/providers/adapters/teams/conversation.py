@@ -10,10 +10,12 @@ from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Prof
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, Outcome
 from rollback_portal.sdk.outcomes import capture_outcome, rejected_outcome
 
-UNOBSERVABLE_MESSAGE = "Teams does not let the portal read its messages back. Look in the channel whether it is there."
+UNOBSERVABLE_MESSAGE = (
+    "The portal cannot read messages from Teams. Check the channel to confirm that the message was posted."
+)
 NAME_TRANSLATION = {ord(char): " " for char in '<>"\\,()@:;[]'}  # special in an email display name
 CHANNEL_ID_PREFIX = "19:"
-WORKFLOW_POST_ONLY_MESSAGE = "By a workflow's address messages are only posted, not changed. Nothing was changed."
+WORKFLOW_POST_ONLY_MESSAGE = "A workflow URL can only post new messages, not edit them. Nothing was changed."
 
 
 class TeamsChatMixin:
@@ -47,7 +49,7 @@ class TeamsChatMixin:
 
     def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
         """Reject the call. Teams cards have no interactive buttons that would need a private reply."""
-        return rejected_outcome("Teams shows no message to one person alone. Nothing was posted.")
+        return rejected_outcome("Ephemeral messages are not supported for Teams. Nothing was posted.")
 
     def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
         """Return the user's profile. The account name is the person's email address."""

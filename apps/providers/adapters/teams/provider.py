@@ -37,17 +37,27 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, sanitise_text
 
 OPEN_BUTTON_LABEL = "Open in the portal"
-CHANNEL = Parameter("channel", "Channel", required=False, help="Its id, for an app. A workflow posts in its own.")
+CHANNEL = Parameter(
+    "channel",
+    "Channel",
+    required=False,
+    help="The channel ID (app only). A workflow always posts to its configured channel.",
+)
 CARD_PARAMETERS = (
-    Parameter("title", "Title", required=False, help="Stands above the text; at most 150 characters."),
-    Parameter("facts", "Facts", kind="list", required=False, help="At most ten, each “Name: value”."),
-    Parameter("link", "Link", required=False, help="Where the button leads; begins with https:// or http://."),
+    Parameter("title", "Title", required=False, help="Shown above the text. Up to 150 characters."),
+    Parameter("facts", "Fields", kind="list", required=False, help="Up to 10, in the format “Name: value”."),
+    Parameter(
+        "link",
+        "Link",
+        required=False,
+        help="The URL that the message's button opens. Must start with https:// or http://.",
+    ),
     Parameter(
         "calls",
-        "Whom it calls",
+        "Mentions",
         kind="list",
         required=False,
-        help="Their sign-in names at Microsoft. “@role” in a step's text calls the people of that role as well.",
+        help="Microsoft sign-in names. Use “@role” in the step's text to also mention everyone with that role.",
     ),
 )
 POST = Action(
@@ -56,7 +66,7 @@ POST = Action(
     parameters=(Parameter("text", "Text"), CHANNEL, *CARD_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="A message cannot be unread. Post a correction.",
+    undo="Post a correction. The message may already have been read.",
     usual_seconds=1,
     gives_up_seconds=30,
     settle_seconds=1,
@@ -64,9 +74,9 @@ POST = Action(
 REPLY = replace(
     POST,
     name="reply",
-    title="Answer in a thread",
+    title="Reply in a thread",
     parameters=(
-        Parameter("thread", "Thread", help="The id of its first message. Needs an app."),
+        Parameter("thread", "Thread", help="The ID of the thread's first message. Requires an app."),
         Parameter("text", "Text"),
         CHANNEL,
         *CARD_PARAMETERS,
@@ -75,15 +85,15 @@ REPLY = replace(
 UPDATE = replace(
     POST,
     name="update",
-    title="Change a message in place",
+    title="Edit a message",
     parameters=(
-        Parameter("message", "Message", help="Its id, as the outcome of its post has it. Needs an app."),
+        Parameter("message", "Message", help="The message ID returned by the step that posted it. Requires an app."),
         Parameter("text", "Text"),
         CHANNEL,
         *CARD_PARAMETERS,
     ),
     idempotency_class=IdempotencyClass.KEYED,  # targets a message ID, so a retry is harmless
-    undo="Change the message again; who has read it has read it.",
+    undo="Edit the message again. The previous text may already have been read.",
 )
 
 
@@ -98,23 +108,29 @@ class Teams(TeamsChatMixin, Provider):
             "channel",
             "Channel",
             required=False,
-            help="For a workflow only a name for people. For an app the channel's id, which stands in the link to it.",
+            help="For a workflow, a display name. For an app, the channel ID from the channel's link.",
             placeholder="incidents, or 19:…@thread.tacv2",
         ),
     )
     credentials = (
         Field(
             "webhook_url",
-            "Address of a workflow",
+            "Workflow URL",
             required=False,
-            help="In the channel: … → Workflows → “Send webhook alerts to a channel”. It posts; an app can do more.",
+            help="In the channel, select … → Workflows → “Send webhook alerts to a channel”. Replies and edits "
+            "require an app.",
             placeholder="https://….environment.api.powerplatform.com/…&sig=…",
         ),
         Field(
-            "app_secret", "App secret", required=False, help="Instead of a workflow's address: of an app of your own."
+            "app_secret", "App secret", required=False, help="Your app's client secret. Use instead of a workflow URL."
         ),
-        Field("app_id", "App id", required=False, help="With an app secret: the app's id at Microsoft Entra."),
-        Field("tenant", "Tenant", required=False, help="With an app secret: where the app is for a single tenant."),
+        Field(
+            "app_id",
+            "App ID",
+            required=False,
+            help="The application ID in Microsoft Entra. Required with an app secret.",
+        ),
+        Field("tenant", "Tenant", required=False, help="Only needed for a single-tenant app."),
     )
     actions = (POST, REPLY, UPDATE)
     roles = ("chat",)
@@ -129,30 +145,24 @@ class Teams(TeamsChatMixin, Provider):
         uses_app = bot.is_configured(access)
         if call.action != POST.name and not uses_app:
             return ResolvedParameters(
-                notes=(("warning", f"{access.name or self.name} will refuse this. {WORKFLOW_POST_ONLY_MESSAGE}"),)
+                notes=(("warning", f"{access.name or self.name} will reject this step. {WORKFLOW_POST_ONLY_MESSAGE}"),)
             )
         requested_channel = str(call.parameters.get("channel") or "")
         actual_channel = resolve_channel(access, requested_channel if uses_app else "")
         if not requested_channel or requested_channel.lstrip("#") == actual_channel.lstrip("#"):
             return ResolvedParameters()
-        reason = "An app needs a channel's id" if uses_app else "A workflow posts in its own channel"
-        return ResolvedParameters(
-            notes=(
-                (
-                    "warning",
-                    (
-                        f"{reason}, so this goes to {sanitise_text(actual_channel) or 'that'} and not to "
-                        f"{sanitise_text(requested_channel)}."
-                    ),
-                ),
-            )
+        reason = "An app requires a channel ID" if uses_app else "A workflow always posts to its configured channel"
+        warning = (
+            f"{reason}, so this message goes to {sanitise_text(actual_channel) or 'the default channel'} instead of "
+            f"{sanitise_text(requested_channel)}."
         )
+        return ResolvedParameters(notes=(("warning", warning),))
 
     def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """Return the workflow's single channel. Raises ProviderError if the workflow URL does not work."""
         if errors := [finding.message for finding in workflow.run_checks(access) if finding.level == "error"]:
             raise ProviderError(errors[0])
-        return [DiscoveredResource("channel", qualifier="where the workflow posts")]
+        return [DiscoveredResource("channel", qualifier="the workflow's channel")]
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
         """Check that messages can be posted, without posting one."""
@@ -176,12 +186,12 @@ class Teams(TeamsChatMixin, Provider):
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Treat acceptance by Teams as success, because messages cannot be read back."""
-        text = "Teams took the message; it cannot be read back."
+        text = "Teams accepted the message. Delivery cannot be verified."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
-        return ("Messages that were posted stay in Teams.",)
+        return ("Posted messages remain in Teams.",)
 
 
 def _build_message(parameters: Mapping[str, Any]) -> Message:
@@ -200,13 +210,15 @@ def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
     title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
     errors = []
     if len(title) > cards.MAX_TITLE_LENGTH:
-        errors.append(f"The title is longer than {cards.MAX_TITLE_LENGTH} characters.")
+        errors.append(f"The title must be at most {cards.MAX_TITLE_LENGTH} characters.")
     if len(facts) > cards.MAX_FACTS or any(len(fact) > cards.MAX_FACT_LENGTH for fact in facts):
-        errors.append(f"There may be {cards.MAX_FACTS} facts of {cards.MAX_FACT_LENGTH} characters each.")
+        errors.append(
+            f"“facts” is limited to {cards.MAX_FACTS} fields of up to {cards.MAX_FACT_LENGTH} characters each."
+        )
     if link and (
         not link.startswith(("https://", "http://")) or len(link) > cards.MAX_LINK_LENGTH or not link.isprintable()
     ):
-        errors.append("The link must begin with https:// or http:// and be one address.")
+        errors.append("The link must be a single URL that starts with https:// or http://.")
     if not errors and cards.get_size_bytes(cards.build_card(_build_message(parameters))) > cards.MAX_CARD_BYTES:
-        errors.append(f"The message is too long: with its card it has more than {cards.MAX_CARD_BYTES // 1024} KB.")
+        errors.append(f"The message is too long. Teams cards are limited to {cards.MAX_CARD_BYTES // 1024} KB.")
     return errors

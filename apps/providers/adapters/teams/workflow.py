@@ -17,17 +17,19 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import classify_error_response, dig, rejected_outcome
 
 DISPLAY_NAME = "Microsoft Teams"
-API = ApiClient("The workflow of Microsoft Teams", "", lambda access: {})
-REDACTED_URL_LABEL = "the workflow's address"
+API = ApiClient("The Microsoft Teams workflow", "", lambda access: {})
+REDACTED_URL_LABEL = "the workflow URL"
 RETIRED_HOSTS = (".webhook.office.com", "outlook.office.com", "outlook.office365.com")
 METHOD_NOT_VALID_CODE = "TriggerRequestMethodNotValid"  # returned for a GET to a valid URL
 ADVICE_BY_ERROR_CODE = {
-    "WorkflowTriggerIsNotEnabled": "The workflow is switched off or deleted. Turn it on in Power Automate.",
-    "WorkflowNotFound": "There is no such workflow any more. Make one in the channel and enter its address.",
-    "WorkflowTriggerNotFound": "There is no such workflow any more. Make one in the channel and enter its address.",
-    "DirectApiAuthorizationRequired": "The address lacks its signature (&sig=…), or the workflow lets only some people "
-    "start it: choose “Anyone” in its trigger, and copy the address again.",
-    "AuthorizationFailed": "The signature in the address (&sig=…) is not valid. Copy the address again.",
+    "WorkflowTriggerIsNotEnabled": "The workflow is turned off or was deleted. Turn it on in Power Automate.",
+    "WorkflowNotFound": "Workflow not found. Create a workflow in the channel and enter its URL.",
+    "WorkflowTriggerNotFound": "Workflow not found. Create a workflow in the channel and enter its URL.",
+    "DirectApiAuthorizationRequired": (
+        "The URL has no signature (&sig=…), or the workflow restricts who can trigger it. Select “Anyone” in the "
+        "trigger and copy the URL again."
+    ),
+    "AuthorizationFailed": "The URL's signature (&sig=…) is invalid. Copy the URL again.",
 }
 
 
@@ -38,7 +40,7 @@ def post_card(access: ConnectionConfig, card: dict[str, Any], attempt: AttemptCo
         workflow_access, attempt, "POST", path, body=cards.wrap_in_activity(card), shown=REDACTED_URL_LABEL
     )
     if response.ok:
-        text = "The workflow took the message. Whether Teams shows it, the workflow's run history tells."
+        text = "The workflow accepted the message. Check the workflow's run history to confirm delivery."
         return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status)
     if advice := _get_advice(response):
         return rejected_outcome(f"{advice} Nothing was posted.", response=response)
@@ -51,7 +53,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         workflow_access, path = _split_webhook_url(access)
         if (urlsplit(str(access.credentials["webhook_url"])).hostname or "").endswith(RETIRED_HOSTS):
             text = (
-                "This is the address of an Office 365 connector, which Microsoft has retired. Make a workflow instead."
+                "This is an Office 365 connector URL. Microsoft has retired these connectors. Create a "
+                "workflow instead."
             )
             return [Finding("error", text, "sign-in")]
         response = API.read(workflow_access, path, shown=REDACTED_URL_LABEL)
@@ -61,8 +64,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
             raise API.build_read_error(workflow_access, response, "The workflow")
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    text = "By a workflow messages can be posted, but not changed, and they do not stand in one thread."
-    return [Finding("ok", "The workflow's address is good.", "sign-in"), Finding("ok", text, "rights")]
+    text = "A workflow can post messages, but cannot edit them or reply in threads."
+    return [Finding("ok", "The workflow URL is valid.", "sign-in"), Finding("ok", text, "rights")]
 
 
 def _split_webhook_url(access: ConnectionConfig) -> tuple[ConnectionConfig, str]:
@@ -70,7 +73,7 @@ def _split_webhook_url(access: ConnectionConfig) -> tuple[ConnectionConfig, str]
     webhook_url = require_credential(access, "webhook_url", DISPLAY_NAME)
     parts = urlsplit(webhook_url)
     if parts.scheme != "https" or not parts.hostname:
-        raise AccessDeniedError("The workflow's address must be the whole address that begins with https://.")
+        raise AccessDeniedError("The workflow URL must be a full URL that starts with https://.")
     signature = parse_qs(parts.query).get("sig", [""])[0]
     secrets = {**access.credentials, "path": f"{parts.path}?{parts.query}", "signature": signature}
     return ConnectionConfig(access.base_url or f"https://{parts.netloc}", access.settings, secrets), secrets["path"]

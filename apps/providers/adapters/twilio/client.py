@@ -17,26 +17,26 @@ from rollback_portal.sdk.outcomes import dig
 DISPLAY_NAME = "Twilio"
 ACCOUNT_SID_RE = re.compile(r"AC[0-9a-fA-F]{32}")
 TRIAL_ACCOUNT_MESSAGE = (
-    "A trial account reaches only numbers that are verified at Twilio. Verify it there, or upgrade the account."
+    "Twilio trial accounts can only contact verified numbers. Verify the recipient's number or upgrade the account."
 )
-GEO_PERMISSIONS_MESSAGE = "Switch its country on at Twilio, under geographic permissions."
-INVALID_SENDER_MESSAGE = "Choose a number of this account that can do this, in the connection."
+GEO_PERMISSIONS_MESSAGE = "Enable the recipient's country in Twilio's geographic permissions."
+INVALID_SENDER_MESSAGE = "Set the connection's sender to a number on this account that supports this action."
 ADVICE_BY_ERROR_CODE = {
-    20003: "Check the account's SID and its auth token.",
+    20003: "Check the account SID and auth token.",
     13227: GEO_PERMISSIONS_MESSAGE,
     21210: INVALID_SENDER_MESSAGE,
-    21211: "It is no valid number. Correct it.",
+    21211: "The phone number is invalid.",
     21212: INVALID_SENDER_MESSAGE,
-    21214: "It cannot be reached. Correct it.",
+    21214: "The phone number is unreachable. Check the number.",
     21215: GEO_PERMISSIONS_MESSAGE,
-    21217: "It is no valid number. Correct it.",
+    21217: "The phone number is invalid.",
     21219: TRIAL_ACCOUNT_MESSAGE,
     21408: GEO_PERMISSIONS_MESSAGE,
     21606: INVALID_SENDER_MESSAGE,
     21608: TRIAL_ACCOUNT_MESSAGE,
-    21610: "Its owner has answered STOP. They get texts again when they text START to the sender.",
-    21612: "Twilio cannot reach it from the connection's number.",
-    21614: "It takes no texts: it is no mobile number.",
+    21610: "The recipient replied STOP. They must text START to the sender to receive messages again.",
+    21612: "Twilio cannot reach this number from the connection's sender.",
+    21614: "This is not a mobile number and cannot receive SMS.",
 }
 
 
@@ -55,7 +55,7 @@ def get_account_path(access: ConnectionConfig) -> str:
     sid = access.settings.get("account_sid", "").strip()
     if not ACCOUNT_SID_RE.fullmatch(sid):
         raise AccessDeniedError(
-            "The account's SID must be AC and 32 letters and digits. It stands on the first page at Twilio."
+            "Invalid account SID: expected “AC” followed by 32 hexadecimal characters. Copy it from the Twilio Console."
         )
     return f"/2010-04-01/Accounts/{sid}"
 

@@ -22,8 +22,8 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
 def _check_account(account_info: object) -> list[Finding]:
     status = dig(account_info, "status")
     if status != "active":
-        return [Finding("error", f"The account is {sanitise_text(status)} at {DISPLAY_NAME}.", "sign-in")]
-    results = [Finding("ok", f"Signed in to {sanitise_text(dig(account_info, 'friendly_name'))}.", "sign-in")]
+        return [Finding("error", f"The {DISPLAY_NAME} account is {sanitise_text(status)}.", "sign-in")]
+    results = [Finding("ok", f"Authenticated with {sanitise_text(dig(account_info, 'friendly_name'))}.", "sign-in")]
     return (
         [*results, Finding("warning", TRIAL_ACCOUNT_MESSAGE, "trial")]
         if dig(account_info, "type") == "Trial"
@@ -32,15 +32,13 @@ def _check_account(account_info: object) -> list[Finding]:
 
 
 def _check_sender(access: ConnectionConfig, account_path: str, sender: str) -> list[Finding]:
-    if sender.startswith("MG"):
-        text = "A messaging service sends texts, but cannot call. To call people too, enter a number."
+    if sender.startswith("MG"):  # a Messaging Service SID
+        text = "A Messaging Service can only send SMS. To also make voice calls, enter a phone number."
         return [Finding("warning", text, "sender")]
     if not (number := normalise_phone_number(sender)):
-        return [
-            Finding("error", f"The sender “{sanitise_text(sender)}” is no number. {PHONE_NUMBER_FORMAT_HINT}", "sender")
-        ]
+        return [Finding("error", f"Invalid sender “{sanitise_text(sender)}”. {PHONE_NUMBER_FORMAT_HINT}", "sender")]
     payload = get_json(
-        access, f"{account_path}/IncomingPhoneNumbers.json", "The account's numbers", {"PhoneNumber": number}
+        access, f"{account_path}/IncomingPhoneNumbers.json", "The account's phone numbers", {"PhoneNumber": number}
     )
     account_number = next(
         (
@@ -51,12 +49,18 @@ def _check_sender(access: ConnectionConfig, account_path: str, sender: str) -> l
         None,
     )
     if account_number is None:
-        return [Finding("error", f"{number} is no number of this account. Choose one that is.", "sender")]
+        return [
+            Finding(
+                "error",
+                f"{number} does not belong to this Twilio account. Choose one of the account's numbers.",
+                "sender",
+            )
+        ]
     missing_capabilities = [
-        verb
-        for capability, verb in (("sms", "text"), ("voice", "call"))
+        label
+        for capability, label in (("sms", "SMS"), ("voice", "voice calls"))
         if not dig(account_number, "capabilities", capability)
     ]
     if missing_capabilities:
-        return [Finding("warning", f"{number} cannot {' or '.join(missing_capabilities)} people.", "sender")]
-    return [Finding("ok", f"{number} can text and call.", "sender")]
+        return [Finding("warning", f"{number} does not support {' or '.join(missing_capabilities)}.", "sender")]
+    return [Finding("ok", f"{number} supports SMS and voice calls.", "sender")]

@@ -1,4 +1,4 @@
-"""Twilio adapter: pages people by text and voice call. Votes are cast in the portal, never by phone."""
+"""Twilio adapter: pages users by SMS and voice call. Approvals are given in the portal, never by phone."""
 
 from __future__ import annotations
 
@@ -49,22 +49,24 @@ from rollback_portal.sdk.shared.phone_numbers import PHONE_NUMBER_FORMAT_HINT, n
 
 MAX_RECIPIENTS = 50
 MAX_TEXT_LENGTH, MAX_SPOKEN_LENGTH = 1600, 600  # Twilio's limit per text; a practical limit for speech
-UNOBSERVABLE_MESSAGE = "Whether somebody was texted or called before cannot be told apart. Look at Twilio's log."
-RECIPIENTS_PARAMETER = Parameter("to", "To", kind="list", help="Numbers with their country, such as +49 170 1234567.")
+UNOBSERVABLE_MESSAGE = "Could not determine whether the SMS or call was already sent. Check the Twilio logs."
+RECIPIENTS_PARAMETER = Parameter(
+    "to", "To", kind="list", help="Phone numbers with country code, such as +49 170 1234567."
+)
 CALLBACK_PARAMETER = Parameter(
-    "report_to", "Where it reports", required=False, help="A web address that hears what became of it."
+    "report_to", "Status callback URL", required=False, help="Twilio sends delivery status updates to this URL."
 )
 TEXT = Action(
     name="text",
-    title="Send a text",
+    title="Send an SMS",
     parameters=(
         RECIPIENTS_PARAMETER,
-        Parameter("text", "Text", help="At most 1600 characters; each 160 are paid for."),
+        Parameter("text", "Text", help="Up to 1600 characters. Billed per 160-character segment."),
         CALLBACK_PARAMETER,
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="A text cannot be called back. Send a correction.",
+    undo="An SMS cannot be recalled. Send a correction.",
     usual_seconds=2,
     gives_up_seconds=60,
     settle_seconds=1,
@@ -74,13 +76,13 @@ TEXT = Action(
 CALL = replace(
     TEXT,
     name="call",
-    title="Call and say something",
+    title="Make a voice call",
     parameters=(
         RECIPIENTS_PARAMETER,
-        Parameter("text", "What is said", help="Read out twice, in English."),
+        Parameter("text", "Spoken message", help="Read aloud twice, in English."),
         CALLBACK_PARAMETER,
     ),
-    undo="A call cannot be taken back.",
+    undo="Calls cannot be undone.",
 )
 
 
@@ -95,11 +97,11 @@ class Twilio(Provider):
         Field(
             "sender",
             "Sender",
-            help="A number of this account that can text and call. A messaging service (MG…) only texts.",
+            help="A number on this account that supports SMS and voice. A Messaging Service (MG…) supports SMS only.",
             placeholder="+15005550006",
         ),
     )
-    credentials = (Field("auth_token", "Auth token", help="It also proves that reports come from Twilio."),)
+    credentials = (Field("auth_token", "Auth token", help="Also used to verify status callbacks from Twilio."),)
     account_settings = ("account_sid",)
     actions = (TEXT, CALL)
     hook = webhooks.TwilioHook("X-Twilio-Signature", "sha1", (), (), secret="auth_token")  # noqa: S106
@@ -118,7 +120,7 @@ class Twilio(Provider):
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Report the effect as unobservable. During planning, report it as not sent to avoid a warning."""
         if not attempt:
-            return Observation(ObservedState.OTHER, "Nobody has been texted or called yet.")
+            return Observation(ObservedState.OTHER, "No SMS or call has been sent yet.")
         return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
     @always_returns_outcome
@@ -126,7 +128,7 @@ class Twilio(Provider):
         """Text or call one number."""
         recipients = [call.part] if call.part else call.parameters["to"]
         if len(recipients) != 1:
-            return rejected_outcome("One request reaches one number. Nothing was sent.")
+            return rejected_outcome("Each request must have exactly one recipient. Nothing was sent.")
         number, sender = normalise_phone_number(recipients[0]), access.settings.get("sender", "").strip()
         form = {"To": number, **_build_sender_fields(sender), **_build_content_fields(call)}
         if callback_url := call.parameters.get("report_to"):
@@ -143,15 +145,15 @@ class Twilio(Provider):
         sid = dig(response.json(), "sid")
         if not isinstance(sid, str) or not sid:
             return ambiguous_outcome(
-                f"{DISPLAY_NAME} answered {response.status}, but did not say what it does. {UNKNOWN_EFFECT_MESSAGE}",
+                f"{DISPLAY_NAME} returned {response.status}, but no message or call SID. {UNKNOWN_EFFECT_MESSAGE}",
                 response,
             )
-        text = f"{DISPLAY_NAME} has taken the order to {operation}."
+        text = f"{DISPLAY_NAME} accepted the request to {operation}."
         return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"id": sanitise_text(sid)})
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Treat acceptance by Twilio as success. Delivery is reported later by status callbacks."""
-        text = f"{DISPLAY_NAME} has taken the order. Whether it arrives, its log tells."
+        text = f"{DISPLAY_NAME} accepted the request. See the Twilio logs for delivery status."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
     def arrival(self, payload: Mapping[str, Any]) -> MessageReceipt | None:
@@ -160,7 +162,7 @@ class Twilio(Provider):
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
-        return ("Who was texted or called stays told.",)
+        return ("SMS messages and calls cannot be recalled.",)
 
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the console URL of the message or call log."""
@@ -175,7 +177,7 @@ class Twilio(Provider):
 def _build_sender_fields(sender: str) -> dict[str, str]:
     return (
         {"MessagingServiceSid": sender}
-        if sender.startswith("MG")
+        if sender.startswith("MG")  # a Messaging Service SID
         else {"From": normalise_phone_number(sender) or sender}
     )
 
@@ -191,16 +193,16 @@ def _build_content_fields(call: ActionCall) -> dict[str, str]:
 def _validate_recipients(call: ActionCall) -> list[str]:
     numbers = call.parameters["to"]
     if not numbers or len(numbers) > MAX_RECIPIENTS:
-        return [f"“to” must hold 1 to {MAX_RECIPIENTS} numbers."]
+        return [f"“to” must contain 1 to {MAX_RECIPIENTS} phone numbers."]
     invalid_numbers = [
         number for number in [*numbers, *filter(None, [call.part])] if not normalise_phone_number(number)
     ]
     return [
-        f"“{sanitise_text(number)}” cannot be dialled. {PHONE_NUMBER_FORMAT_HINT}"
+        f"Invalid phone number “{sanitise_text(number)}”. {PHONE_NUMBER_FORMAT_HINT}"
         for number in dict.fromkeys(invalid_numbers)
     ]
 
 
 def _validate_text_length(call: ActionCall) -> list[str]:
     max_length = MAX_SPOKEN_LENGTH if call.action == CALL.name else MAX_TEXT_LENGTH
-    return [f"“text” has more than {max_length} characters."] if len(call.parameters["text"]) > max_length else []
+    return [f"“text” must be at most {max_length} characters."] if len(call.parameters["text"]) > max_length else []

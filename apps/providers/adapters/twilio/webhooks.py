@@ -18,10 +18,10 @@ from rollback_portal.sdk.webhook_signatures import WebhookScheme
 DEFAULT_PORTS = {"https": 443, "http": 80}
 DELIVERED_STATUSES = {"delivered": "", "completed": ""}
 FAILURE_MESSAGES = {
-    "undelivered": "The text did not arrive",
-    "failed": "It could not be connected",
+    "undelivered": "The SMS was not delivered",
+    "failed": "The SMS or call failed",
     "busy": "The line was busy",
-    "no-answer": "Nobody answered the call",
+    "no-answer": "No one picked up the call",
     "canceled": "The call was cancelled",
 }
 
