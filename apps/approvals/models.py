@@ -14,8 +14,7 @@ class Question(OrganisationRow):
     """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
     `involved` lists the people who triggered an automatic rollback request. Their approval counts only together with
-    that of an
-    uninvolved person.
+    that of an uninvolved person.
     """
 
     kind = models.CharField(max_length=40)
