@@ -39,11 +39,11 @@ def decrypt(token: str, context: str) -> Any:
         envelope = json.loads(_get_key_ring().decrypt(token.encode()))
     except (InvalidToken, ValueError):
         raise DecryptionError(
-            "The stored credentials cannot be opened: none of the keys in ENCRYPTION_KEYS fits. "
-            "Put the old key back, or enter the credentials again."
+            "Could not decrypt the stored credentials with any key in ENCRYPTION_KEYS. Restore the old key "
+            "or re-enter the credentials."
         ) from None
     if envelope["context"] != context:
-        raise DecryptionError("The stored credentials belong to another connection. Enter the credentials again.")
+        raise DecryptionError("The stored credentials belong to a different connection. Re-enter the credentials.")
     return envelope["value"]
 
 
@@ -55,9 +55,7 @@ def rotate(token: str) -> str:
     try:
         return _get_key_ring().rotate(token.encode()).decode()
     except InvalidToken:
-        raise DecryptionError(
-            "The stored credentials cannot be opened: none of the keys in ENCRYPTION_KEYS fits."
-        ) from None
+        raise DecryptionError("Could not decrypt the stored credentials with any key in ENCRYPTION_KEYS.") from None
 
 
 def get_key_status(token: str, context: str = "") -> str:
@@ -92,13 +90,13 @@ def _load_keys() -> list[Fernet]:
     """Return the keys, newest first. Not cached, so a settings change takes effect immediately."""
     keys = _get_key_strings()
     if not keys:
-        raise EncryptionKeysError("ENCRYPTION_KEYS is not set, so credentials can be neither stored nor used.")
+        raise EncryptionKeysError("ENCRYPTION_KEYS is not set. Credentials cannot be stored or used.")
     try:
         return [Fernet(key) for key in keys]
     except ValueError:
         raise EncryptionKeysError(
-            "ENCRYPTION_KEYS holds a text that is not a key. Make one with: "
-            "python -c 'from cryptography.fernet import Fernet; print(Fernet.generate_key().decode())'"
+            "ENCRYPTION_KEYS contains an invalid key. Generate a key with: python -c 'from "
+            "cryptography.fernet import Fernet; print(Fernet.generate_key().decode())'"
         ) from None
 
 

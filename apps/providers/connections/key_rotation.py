@@ -66,7 +66,10 @@ def reencrypt_all() -> int:
 
 @transaction.atomic
 def _reencrypt_connections(organisation: Organisation) -> int:
-    """Does not bump `Connection.version`, so existing approvals stay valid."""
+    """Re-encrypt one organisation's outdated credentials and return the count.
+
+    Does not bump `Connection.version`, so existing approvals stay valid.
+    """
     rows = _get_encrypted_connections().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
     outdated = [row for row in rows if credentials.get_key_status(row.sealed_credentials) == OLDER_KEY]
     for connection in outdated:
@@ -114,8 +117,8 @@ def _get_worst_key_status(tokens: Iterable[str]) -> str:
 
 
 def _describe_connection(connection: Connection) -> str:
-    return f"the connection “{connection.name}” of {connection.organisation.name}"
+    return f"connection “{connection.name}” in {connection.organisation.name}"
 
 
 def _describe_authenticator(authenticator: Authenticator) -> str:
-    return f"the {authenticator.get_type_display().lower()} of {authenticator.user}"
+    return f"{authenticator.get_type_display().lower()} for {authenticator.user}"

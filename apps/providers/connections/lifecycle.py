@@ -117,12 +117,12 @@ def update(
             connection.base_url = _validate_base_url(adapter, base_url)
         if settings is not None:
             connection.settings = validate.clean_fields(adapter.settings, settings, "settings")
-        changes = [f"it is called “{new_name}” now"] if new_name != connection.name else []
+        changes = [f"renamed to “{new_name}”"] if new_name != connection.name else []
         connection.name = new_name
         if old_target != (connection.base_url, connection.settings):
             if adapter.signs_in_as_portal(ConnectionConfig(connection.base_url, connection.settings, {})):
                 validate.reject_shared_account(adapter, load_config(connection))
-            changes.append("where it leads")
+            changes.append("changed the URL or settings")
             connection.version += 1
             connection.checked_at, connection.check_ok, connection.findings = None, None, []
         if changes:
@@ -142,13 +142,13 @@ def remove(connection: Connection, *, by: Principal) -> None:
         permissions.may_connect(by).raise_if_denied()
         if usage := connection.uses.select_related("environment__service").order_by("role").first():
             raise ApplicationError(
-                f"{usage.environment} uses “{connection.name}” for {usage.role}. "
-                "Choose another connection there first. "
-                "Nothing was changed.",
+                f"{usage.environment} uses “{connection.name}” as its {usage.role} connection. Assign a "
+                "different connection first. Nothing was changed.",
                 code="in_use",
             )
         record_event(events.REMOVED, connection, by=by, name=connection.name)
         now = timezone.now()
+        # Rename the connection so that its name can be reused.
         connection.name = f"{connection.name[:80]} (removed {now:%Y-%m-%d %H:%M:%S})"
         connection.sealed_credentials, connection.removed_at = "", now
         connection.version += 1
@@ -179,7 +179,7 @@ def _validate_base_url(adapter: Provider, base_url: str) -> str:
     clean_url = validate.clean_base_url(base_url, adapter.address_schemes)
     is_required = adapter.address_schemes and adapter.address_required and not adapter.default_base_url
     if is_required and not clean_url:
-        raise InvalidInputError("This provider has no address of its own: give one.", field="base_url")
+        raise InvalidInputError("Enter a URL. This provider has no default.", field="base_url")
     return clean_url
 
 
@@ -200,7 +200,7 @@ def _save(connection: Connection, *, force_insert: bool = False) -> None:
             connection.save(force_insert=force_insert)
     except IntegrityError:
         raise ApplicationError(
-            f"There is already a connection called “{connection.name}”. Choose another name.", field="name"
+            f"A connection named “{connection.name}” already exists. Enter a different name.", field="name"
         )
 
 
@@ -218,9 +218,10 @@ def _save_findings_with_hooks(connection: Connection, findings: list[Finding], b
 
 
 def _save_findings(connection: Connection, findings: list[Finding], by: Actor) -> Connection:
+    """Store the check's findings, unless the connection changed while it was being checked."""
     locked_connection = Connection.objects.select_for_update().get(pk=connection.pk)
     if locked_connection.version != connection.version:
-        raise ApplicationError("The credentials were replaced while they were being checked. Check again.")
+        raise ApplicationError("The credentials were replaced during the check. Run the check again.")
     locked_connection.findings = [_finding_as_json(finding) for finding in findings]
     locked_connection.check_ok = not any(finding.level == "error" for finding in findings)
     locked_connection.checked_at = timezone.now()
@@ -239,6 +240,8 @@ def _finding_as_json(finding: Finding) -> dict[str, Any]:
 def _summarize_findings(findings: list[Finding]) -> str:
     errors = [finding.message for finding in findings if finding.level == "error"]
     if errors:
-        return f"it cannot be used ({errors[0].rstrip('.')})"
+        return f"failed ({errors[0].rstrip('.')})"
     warning_count = sum(finding.level == "warning" for finding in findings)
-    return "it can be used" + (f", with {warning_count} to look at" if warning_count else "")
+    if not warning_count:
+        return "passed"
+    return f"passed with {warning_count} {'warning' if warning_count == 1 else 'warnings'}"

@@ -53,7 +53,7 @@ def _list_socket_connection_ids() -> list[UUID]:
             if _is_socket_configured(connection)
         ]
     except DatabaseError as error:
-        log_database_error(logger, error, "Listing the connections to listen on")
+        log_database_error(logger, error, "Listing socket connections")
         return []
 
 
@@ -62,7 +62,7 @@ def _is_socket_configured(connection: Connection) -> bool:
     try:
         return bool(provider.has_line(credentials.load_config(connection)))
     except (DecryptionError, EncryptionKeysError) as error:
-        logger.warning("Whether the connection %s has a line cannot be told: %s", connection.pk, error)
+        logger.warning("Could not determine whether connection %s uses a socket: %s", connection.pk, error)
         return False
 
 
@@ -76,7 +76,7 @@ def _listen_with_backoff(pk: UUID, stop_event: threading.Event) -> None:
                 if not _listen_once(pk, stop_event):
                     return
             except (ProviderError, DecryptionError, EncryptionKeysError) as error:
-                logger.warning("The line of the connection %s: %s", pk, error)
+                logger.warning("Socket error on connection %s: %s", pk, error)
             if time.monotonic() - started_at > MAX_BACKOFF_SECONDS:
                 backoff = MIN_BACKOFF_SECONDS
             stop_event.wait(backoff)
@@ -91,18 +91,18 @@ def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
     if connection is None:
         return False
     provider: Any = registry.get_provider(connection.provider)
-    access = credentials.load_config(connection)
-    if not provider.has_line(access):
+    config = credentials.load_config(connection)
+    if not provider.has_line(config):
         return False
 
     def handle_delivery(body: bytes) -> str | None:
         try:
             return webhooks.receive_from_socket(connection, body).reply
         except webhooks.InvalidPayloadError:
-            logger.warning("What came over the line of the connection %s cannot be read; its bytes were kept.", pk)
+            logger.warning("Could not parse a socket payload on connection %s; the raw payload was stored.", pk)
             return None
 
-    provider.listen(access, handle_delivery, _build_continue_check(connection, stop_event))
+    provider.listen(config, handle_delivery, _build_continue_check(connection, stop_event))
     return True
 
 

@@ -69,7 +69,7 @@ def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHan
         def serve(world: World, request: Request, organisation: str, **path_params: str) -> Response:
             current_visit = resolve_visit(world, organisation, alias_index)
             if current_visit is None:
-                return json_response(404, {"error": "No such site"})
+                return json_response(404, {"error": "Site not found"})
             if redirect := get_redirect_response(world, request, current_visit):
                 return redirect
             if current_visit.paused:
@@ -176,7 +176,7 @@ def _build_share_response(world: World, request: Request, current_visit: Visit, 
     elif opens:
         response = json_response(200, {"share": link, "opens": True, "version": current_visit.version})
     else:
-        error = "The link's signature could not be read."
+        error = "Invalid link signature."
         response = json_response(500, {"share": link, "error": error, "version": current_visit.version})
     response.delay_ms = world.settings("site")["slow_ms"] if current_visit.broken else 0
     return response

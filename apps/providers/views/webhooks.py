@@ -44,22 +44,24 @@ def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpRes
     # The body for an unknown source is truncated earlier. Content-Length gives it the same response as a known one.
     content_length = request.headers.get("Content-Length", "")
     if len(body) > limit or (content_length.isdecimal() and int(content_length) > limit):
-        return problem_response(413, "too_large", f"A delivery has at most {limit} bytes.")
+        return problem_response(413, "too_large", f"The request body must not exceed {limit} bytes.")
     if request.headers.get("Content-Encoding", "identity").lower() != "identity":
-        return problem_response(415, "encoded", "Send the body as it is, without Content-Encoding.")
+        return problem_response(415, "encoded", "Content-Encoding is not supported. Send an uncompressed body.")
     try:
         receipt = webhooks.receive(provider, source, request.headers, body)
     except webhooks.InvalidSignatureError:
-        return problem_response(401, "unauthenticated", "There is no valid signature for this address.")
+        return problem_response(401, "unauthenticated", "Missing or invalid webhook signature.")
     except rest_api.RateLimitError as flood:
         return _retry_later(flood.code, flood.message, flood.extra["retry_after"])
     except DatabaseError as error:
         if translate_write_conflict(error) is None:
             raise
-        return _retry_later("busy", "The delivery conflicted with another change. Send it again.", RETRY_AFTER_SECONDS)
+        return _retry_later(
+            "busy", "The delivery conflicted with a concurrent change. Retry the request.", RETRY_AFTER_SECONDS
+        )
     except webhooks.InvalidPayloadError:
         return problem_response(
-            422, "invalid", "The body is not an object, or it has too many values. It was stored but not processed."
+            422, "invalid", "The payload is not an object or has too many values. It was stored but not processed."
         )
     reply = json.dumps({"taken": receipt.is_new}) if receipt.reply is None else receipt.reply
     return HttpResponse(reply, content_type="application/json" if reply else "text/plain")

@@ -87,7 +87,7 @@ def update_flags(world: World, request: Request) -> Response:
         if name not in flags and not may_create:
             return json_response(422, {"error": f"Unknown feature flag {name}"})
         if not isinstance(flag_state, dict) or not isinstance(flag_state.get("enabled"), bool):
-            return json_response(422, {"error": f"{name} needs {{'enabled': true or false}}"})
+            return json_response(422, {"error": f"{name} requires {{'enabled': true or false}}"})
     flags.update({name: {"enabled": flag_state["enabled"]} for name, flag_state in updates.items()})
     request.record_effect("flags", set={name: flag_state["enabled"] for name, flag_state in updates.items()})
     return json_response(200, flags)

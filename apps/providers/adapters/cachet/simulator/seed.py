@@ -53,7 +53,7 @@ def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
             "guid": "6f1c9a52-0001-4c1e-9d3a-0c5a8f7b2e11",
             "name": "Digests are late",
             "status": 1,
-            "message": "We are looking into it.",
+            "message": "We are investigating this issue.",
             "visible": True,
             "stickied": False,
             "notifications": True,

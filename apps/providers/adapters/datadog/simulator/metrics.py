@@ -116,7 +116,7 @@ def _serialize_monitor(world: World, request: Request) -> dict[str, Any]:
     query_text = "sum(last_5m):sum:trace.http.request.errors{*} / sum:trace.http.request.hits{*} > 0.05"
     definition = {
         "id": MONITOR_ID,
-        "name": "Requests fail",
+        "name": "High error rate",
         "type": "query alert",
         "query": query_text,
         "tags": [],

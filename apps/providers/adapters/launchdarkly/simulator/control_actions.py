@@ -17,7 +17,7 @@ def change_flag(world: World, params: dict[str, Any]) -> dict[str, Any]:
             changes = {"on": bool(params["on"])} if "on" in params else params["settings"]
             change_settings(world, None, slug, account["flags"][params["flag"]], "production", changes, "")
             return {"flag": params["flag"], **changes}
-    raise LookupError(f"No project {params['project']!r}.")
+    raise LookupError(f"Project {params['project']!r} not found.")
 
 
 def review_request(world: World, params: dict[str, Any]) -> dict[str, Any]:

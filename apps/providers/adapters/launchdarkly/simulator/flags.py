@@ -57,7 +57,7 @@ def patch_flag(world: World, request: Request, project: str, flag: str) -> Respo
         raise build_api_error(400, "This change conflicts with a pending scheduled change or approval request.")
     if settings["conflicts"] > 0:
         settings["conflicts"] -= 1
-        raise build_api_error(409, "The flag was changed by somebody else in the meantime. Try again.")
+        raise build_api_error(409, "The flag was modified concurrently. Try again.")
     if request.query_param("dryRun") != "true":
         change_settings(
             world, request, get_account_slug(world, request) or "", record, environment, changes, get_comment(body)

@@ -33,29 +33,27 @@ def parse_json_patch(body: Any, flag: dict[str, Any]) -> tuple[str, FlagChanges]
     """
     patch = body.get("patch") if isinstance(body, dict) else body
     if not isinstance(patch, list) or not patch:
-        raise build_api_error(400, "The body is not a JSON Patch. A semantic patch needs its own content type.")
+        raise build_api_error(400, "Invalid JSON Patch body. Semantic patches require the semantic patch content type.")
     environment, changes = "", FlagChanges()
     for operation in patch:
         if not isinstance(operation, dict):
-            raise build_api_error(400, "Each operation of a JSON Patch is an object.")
+            raise build_api_error(400, "Each JSON Patch operation must be an object.")
         segments = str(operation.get("path", "")).strip("/").split("/")
         if operation.get("op") == "test":
             if _get_at_path(flag, segments) != operation.get("value"):
-                raise build_api_error(
-                    409, f"The test of {operation.get('path')} failed: the flag was changed meanwhile."
-                )
+                raise build_api_error(409, f"Test operation failed for {operation.get('path')}: the flag has changed.")
         elif (
             operation.get("op") in ("add", "replace", "remove")
             and segments[0] == "environments"
             and segments[2:] in _PATCHABLE_PATHS
         ):
             if operation["op"] != "add" and _get_at_path(flag, segments) is None:
-                raise build_api_error(400, f"There is nothing at {operation['path']}.")
+                raise build_api_error(400, f"Path {operation['path']} not found.")
             environment, changes[segments[2]] = segments[1], operation.get("value")
         else:
-            raise build_api_error(400, "Only the settings of an environment can be changed here.")
+            raise build_api_error(400, "Only environment settings can be patched.")
     if not changes:
-        raise build_api_error(400, "The JSON Patch changes nothing.")
+        raise build_api_error(400, "The JSON Patch contains no changes.")
     return environment, changes
 
 

@@ -25,7 +25,7 @@ def get_manifest(world: World, request: Request, playback_id: str) -> Response:
     if policy == "signed":
         _require_valid_token(world, request, playback_id)
     if forced_status := world.settings("mux")["stream_status"]:
-        raise build_api_error(forced_status, "Scripted by the control door.")
+        raise build_api_error(forced_status, "Error injected by the simulator control API.")
     lines = [
         "#EXTM3U",
         "#EXT-X-VERSION:5",
@@ -40,7 +40,7 @@ def get_manifest(world: World, request: Request, playback_id: str) -> Response:
 def get_rendition(world: World, request: Request, playback_id: str) -> Response:
     """Return a playlist of segments."""
     if forced_status := world.settings("mux")["rendition_status"]:
-        raise build_api_error(forced_status, "Scripted by the control door.")
+        raise build_api_error(forced_status, "Error injected by the simulator control API.")
     lines = ["#EXTM3U", "#EXT-X-TARGETDURATION:5", "#EXTINF:5.0,", f"{playback_id}/0.ts", "#EXT-X-ENDLIST"]
     return Response(200, "\n".join(lines).encode(), {"content-type": M3U8_CONTENT_TYPE})
 

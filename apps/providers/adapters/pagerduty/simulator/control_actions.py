@@ -15,9 +15,9 @@ def resolve_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
     for account in world.state("pagerduty")["accounts"].values():
         if params["incident"] in account["incidents"]:
             record = account["incidents"][params["incident"]]
-            change_status(record, "resolved", world.now(), "a person")
+            change_status(record, "resolved", world.now(), "a user")
             return {"incident": record["id"], "status": record["status"]}
-    raise LookupError(f"No incident {params['incident']!r}.")
+    raise LookupError(f"Incident {params['incident']!r} not found.")
 
 
 def open_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:

@@ -39,9 +39,9 @@ def build_initial_state(epoch: float) -> State:
         "last_number": 410,
     }
     open_incident = add_incident(
-        state, MOTION_MAVERICKS.slug, "Share links fail: error rate above 1 %", epoch - 8 * MINUTE
+        state, MOTION_MAVERICKS.slug, "Share links failing: error rate above 1%", epoch - 8 * MINUTE
     )
-    open_incident["body"] = "34 % of share links answer 500 since v2.31.0 went live."
+    open_incident["body"] = "34% of share link requests have returned 500 since v2.31.0 went live."
     return state
 
 

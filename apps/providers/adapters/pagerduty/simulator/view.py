@@ -18,7 +18,7 @@ def incident_page(world: World, request: Request, name: str) -> Response:
     for account in world.state("pagerduty")["accounts"].values():
         if name in account["incidents"]:
             return html_response(_render_incident(account["incidents"][name]))
-    return html_response(render_document("No such incident", "<h1>No such incident</h1>"), 404)
+    return html_response(render_document("Incident not found", "<h1>Incident not found</h1>"), 404)
 
 
 @ROUTES.add("GET", "/view/{organisation}/incidents")
@@ -29,7 +29,7 @@ def incident_list_page(world: World, request: Request, organisation: str) -> Res
         f'<li><a href="../{incident["id"]}">{escape(incident["summary"])}</a>: {incident["status"]}</li>'
         for incident in reversed(account["incidents"].values())
     )
-    body = f"<h1>Incidents of {escape(organisation)}</h1><ul>{list_html}</ul>"
+    body = f"<h1>{escape(organisation)} incidents</h1><ul>{list_html}</ul>"
     return html_response(render_document("Incidents", body, refresh_seconds=REFRESH_SECONDS))
 
 

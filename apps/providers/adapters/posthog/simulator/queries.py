@@ -29,7 +29,7 @@ def run_query(world: World, request: Request, project: str) -> Response:
     project_record = require_project_access(world, request, project, "query:read")
     query = request.json_object().get("query")
     if not isinstance(query, dict) or query.get("kind") != "HogQLQuery":
-        raise _validation_error("A HogQLQuery is needed here.", "query")
+        raise _validation_error("Query must be a HogQLQuery.", "query")
     settings = world.settings("posthog")
     payload = {
         **_execute_query(world, project_record["slug"], _bind_placeholders(query)),

@@ -53,7 +53,7 @@ def get_events_table(world: World, request: Request, organization: str) -> Respo
     since, until = parse_window(world, request)
     fields = request.query.get("field", [])
     if not fields or len(fields) > 20:
-        raise bad_request("Between 1 and 20 fields are needed.")
+        raise bad_request("You must specify between 1 and 20 fields.")
     minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
     total = sum(
         _count_events(world, organization, dataset, request.query_param("query"), minute) for minute in minute_stats

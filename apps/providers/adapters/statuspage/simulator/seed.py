@@ -91,7 +91,7 @@ def _build_open_incidents(organisation: Organisation, component_id: str, epoch: 
     incident = {
         "id": OPEN_INCIDENT_ID,
         "page_id": get_page_id(organisation),
-        "name": "Delayed digests",
+        "name": "Digests are late",
         "status": "investigating",
         "impact_override": "minor",
         "created_at": timestamp,

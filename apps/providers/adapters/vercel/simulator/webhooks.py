@@ -41,7 +41,7 @@ def create_webhook(world: World, request: Request) -> Response:
         raise VercelApiError(402, "payment_required", "Webhooks are available on the Pro and Enterprise plans.")
     body, state, team = request.json_object(), world.state("vercel"), get_authenticated_team(world, request)
     if not str(body.get("url", "")).startswith("http") or not body.get("events"):
-        raise VercelApiError(400, "bad_request", "Invalid request: `url` and `events` are needed.")
+        raise VercelApiError(400, "bad_request", "Invalid request: `url` and `events` are required.")
     number = len(state["webhooks"]) + 1
     hook = {
         "id": f"account_hook_{team['id']}{number}",
