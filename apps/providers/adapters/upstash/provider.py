@@ -33,10 +33,10 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 DELETE_PREFIX = Action(
     name="delete_prefix",
     title="Delete cached keys by prefix",
-    parameters=(Parameter("prefix", "Prefix", help="Every key that begins with it is deleted, e.g. share:"),),
+    parameters=(Parameter("prefix", "Prefix", help="Deletes all keys that start with this prefix, such as share:"),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Deleted keys do not come back; the application fills its cache again.",
+    undo="Deleted keys cannot be restored. The application repopulates its cache.",
     usual_seconds=3,
     gives_up_seconds=120,
     settle_seconds=0.5,
@@ -45,22 +45,22 @@ DELETE_PREFIX = Action(
 )
 FLUSH = Action(
     name="flush",
-    title="Delete everything in the database",
+    title="Flush the database",
     parameters=(),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Nothing brings the data back except a backup made before: restore it in the Upstash console.",
+    undo="Data can only be recovered from an earlier backup. Restore the backup in the Upstash console.",
     usual_seconds=3,
     gives_up_seconds=60,
     settle_seconds=0.5,
     reversibility=Reversibility.NEVER,
     interruptible=False,
-    lost="Everything in the Redis database: sessions, counters, queues and locks as well as caches.",
+    lost="All data in the Redis database, including sessions, counters, queues, locks and caches.",
 )
 BACKUP = Action(
     name="backup",
-    title="Keep a backup of the database",
-    parameters=(Parameter("name", "Name of the backup", help="pre-INC-42"),),
+    title="Back up the database",
+    parameters=(Parameter("name", "Backup name", help="pre-INC-42"),),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Delete the backup in the Upstash console when it is no longer needed.",
@@ -72,9 +72,9 @@ KEY_COUNT = Check(
     "key_count",
     "Count keys",
     (
-        Parameter("prefix", "Prefix", required=False, help="Left out: all keys of the database."),
-        Parameter("at_most", "At most", kind="number", required=False),
-        Parameter("at_least", "At least", kind="number", required=False),
+        Parameter("prefix", "Prefix", required=False, help="Leave empty to count all keys."),
+        Parameter("at_most", "Maximum", kind="number", required=False),
+        Parameter("at_least", "Minimum", kind="number", required=False),
     ),
 )
 
@@ -84,10 +84,12 @@ class Upstash(Provider):
 
     slug = "upstash"
     name = "Upstash"
-    settings = (Field("database_id", "Database id", required=False, help="For backups; found by the token if empty."),)
+    settings = (
+        Field("database_id", "Database ID", required=False, help="Used for backups. Detected from the token if empty."),
+    )
     credentials = (
-        Field("rest_token", "REST token", help="The standard token; a read-only one cannot delete."),
-        Field("management_email", "Account e-mail", required=False, kind="email", help="For backups."),
+        Field("rest_token", "REST token", help="Use the standard token. A read-only token cannot delete keys."),
+        Field("management_email", "Account email", required=False, kind="email", help="Required for backups."),
         Field("management_key", "Management API key", required=False, help="Account → Management API."),
     )
     actions = (DELETE_PREFIX, FLUSH, BACKUP)
@@ -105,11 +107,11 @@ class Upstash(Provider):
         if prefix is None:
             return ()
         if not prefix.strip("*? "):
-            return (f"“{prefix}” stands for every key. Use “flush” to delete everything in the database.",)
+            return (f"“{prefix}” matches every key. Use “flush” to delete all data in the database.",)
         if prefix.endswith("*"):
-            return (f"“{prefix}” ends with a star. Write only the beginning of the keys, without “*”.",)
+            return (f"Invalid prefix “{prefix}”: remove the trailing “*”.",)
         if prefix != prefix.strip():
-            return (f"“{prefix}” begins or ends with a space.",)
+            return (f"Invalid prefix “{prefix}”: remove leading and trailing spaces.",)
         return ()
 
     def check_problems(self, call: ActionCall) -> Sequence[str]:
@@ -117,7 +119,7 @@ class Upstash(Provider):
         if errors := super().check_problems(call):
             return errors
         if call.parameters.get("at_most") is None and call.parameters.get("at_least") is None:
-            return ("Say how many keys there may be: “at_most”, “at_least” or both.",)
+            return ("Specify “at_most”, “at_least” or both.",)
         return ()
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
@@ -130,15 +132,17 @@ class Upstash(Provider):
         if call.action == "flush":
             size = int(run_read_command(access, "DBSIZE"))
             state = ObservedState.OTHER if size else ObservedState.DESIRED
-            return Observation(state, f"The database holds {size} keys.", {"keys": "all"}, {"keys": size})
+            return Observation(state, f"The database contains {size} keys.", {"keys": "all"}, {"keys": size})
         if call.action == BACKUP.name:
             return backups.observe_backup(access, call.parameters["name"], attempt)
         prefix = call.parameters["prefix"]
         count, is_complete = key_counts.count_keys(access, prefix)
-        text = f"{'' if is_complete else 'at least '}{count} keys begin with “{prefix}”."
-        text = text if count else f"No key begins with “{prefix}”."
+        if count:
+            text = f"Found {'' if is_complete else 'at least '}{count} keys with prefix “{prefix}”."
+        else:
+            text = f"No keys with prefix “{prefix}”."
         state = ObservedState.OTHER if count else ObservedState.DESIRED
-        return Observation(state, text[0].upper() + text[1:], {"prefix": prefix}, {"keys": count})
+        return Observation(state, text, identity={"prefix": prefix}, readings={"keys": count})
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -164,7 +168,7 @@ class Upstash(Provider):
             return Verification(VerificationStatus.NOT_YET, observation.summary)
         if observation.seen is ObservedState.DESIRED:
             return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-        text = f"The keys were deleted; {observation.readings['keys']} were written again since."
+        text = f"The keys were deleted. {observation.readings['keys']} new keys have been written since."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
     @always_returns_check_result
@@ -187,6 +191,6 @@ class Upstash(Provider):
         if call.action == BACKUP.name:
             return ()
         return (
-            "Deleted keys do not come back when the rollback is undone.",
-            "Copies outside Redis stay: browser caches, CDN caches, values in running processes.",
+            "Undoing the rollback does not restore deleted keys.",
+            "Browser, CDN and in-process caches are not cleared.",
         )

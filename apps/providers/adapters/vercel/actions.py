@@ -8,11 +8,11 @@ from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Re
 
 ROLLBACK = Action(
     name="rollback",
-    title="Roll production back",
-    parameters=(Parameter("deployment", "Deployment", help="The id of a deployment that has served production."),),
+    title="Roll back production",
+    parameters=(Parameter("deployment", "Deployment", help="The ID of a previous production deployment."),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Promote the deployment that was live before; new releases then go live automatically again.",
+    undo="Promote the previously live deployment. This also turns auto-promotion back on.",
     usual_seconds=5,
     gives_up_seconds=180,
     settle_seconds=3,
@@ -23,27 +23,27 @@ ROLLBACK = Action(
 PROMOTE = replace(
     ROLLBACK,
     name="promote",
-    title="Put a deployment into production",
+    title="Promote a deployment to production",
     parameters=(
         Parameter(
             "deployment",
             "Deployment",
-            help="The id of a production deployment. Promoting the one that is live ends the pin of a rollback.",
+            help="A production deployment ID. Promoting the live deployment unblocks releases after a rollback.",
         ),
     ),
-    undo="Roll production back to the deployment that was live before.",
+    undo="Roll back production to the previously live deployment.",
     inverse="rollback",
 )
 SWITCH_ALIAS = Action(
     name="switch_alias",
-    title="Switch one address to a deployment",
+    title="Point a domain to a deployment",
     parameters=(
-        Parameter("alias", "Address", help="One host name, such as app.example.com."),
-        Parameter("deployment", "Deployment", help="The id of a deployment that is built: blue or green."),
+        Parameter("alias", "Domain", help="A single hostname, such as app.example.com."),
+        Parameter("deployment", "Deployment", help="The ID of a ready deployment (blue or green)."),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Switch the address to the deployment that it served before.",
+    undo="Point the domain back to its previous deployment.",
     usual_seconds=3,
     gives_up_seconds=120,
     settle_seconds=2,
@@ -53,22 +53,22 @@ SWITCH_ALIAS = Action(
 )
 REDEPLOY = Action(
     name="redeploy",
-    title="Build a deployment again and make it live",
+    title="Redeploy to production",
     parameters=(
-        Parameter("deployment", "Deployment", help="The id of the production deployment whose source is built again."),
+        Parameter("deployment", "Deployment", help="The ID of the production deployment to rebuild."),
         Parameter(
             "until",
-            "Done when it is",
+            "Wait until",
             kind="choice",
             required=False,
             choices=("live", "built"),
-            help="live (the default), or built, where a later step uses promote_build. Production that was rolled back "
-            "takes no new build automatically.",
+            help="live (default), or built if a later step uses promote_build. After a rollback, new builds do "
+            "not go live automatically.",
         ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.FINDABLE,
-    undo="Roll production back to the deployment that was live before; the new build stays in the list.",
+    undo="Roll back production to the previously live deployment. The new build is not deleted.",
     usual_seconds=120,
     gives_up_seconds=1800,
     settle_seconds=5,
@@ -77,35 +77,38 @@ REDEPLOY = Action(
 BUILD = replace(
     REDEPLOY,
     name="build",
-    title="Build a branch for production, and keep it back",
-    parameters=(Parameter("branch", "Branch", help="Its newest commit is built. Promote it with promote_build."),),
-    undo="Nothing has to be undone: nobody gets the build before it is promoted.",
+    title="Create a staged production build from a branch",
+    parameters=(
+        Parameter("branch", "Branch", help="Builds the branch's latest commit. Promote the build with promote_build."),
+    ),
+    undo="No undo needed. The build receives no traffic until it is promoted.",
     changes_release=False,
 )
 PROMOTE_BUILD = replace(
     PROMOTE,
     name="promote_build",
-    title="Put the build that this run has made into production",
+    title="Promote this run's build to production",
     parameters=(),
     serves_traffic=False,  # the build's ID is not known in advance
     changes_release=True,
 )
 RESTORE_VARIABLE = Action(
     name="put_variable_back",
-    title="Put an environment variable back",
+    title="Restore an environment variable",
     parameters=(
-        Parameter("variable", "Variable", help="Its name, such as SHARE_SIGNING_KEY_ID."),
+        Parameter("variable", "Variable", help="The variable name, such as SHARE_SIGNING_KEY_ID."),
         Parameter(
             "deployment",
             "Deployment",
             required=False,
-            help="The id of a deployment that was built with the wanted value. Left empty, it is the newest one that "
-            "was built with another value than now: the value from before the variable was changed.",
+            help="The ID of a deployment built with the value to restore. Defaults to the latest deployment built "
+            "with a different value from the current one.",
         ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Put the value of the deployment that was live before back, where that one has it; else enter it at Vercel.",
+    undo="Restore the value from the previously live deployment. If that deployment does not have the value, set "
+    "it in Vercel.",
     usual_seconds=3,
     gives_up_seconds=60,
     settle_seconds=2,
@@ -114,25 +117,26 @@ RESTORE_VARIABLE = Action(
 )
 MAINTENANCE_ON = Action(
     name="maintenance_on",
-    title="Send every visitor to the maintenance page",
+    title="Turn on maintenance mode",
     parameters=(
         Parameter(
             "page",
-            "Page",
+            "Maintenance page",
             required=False,
-            help="A path of the project or an https address; /maintenance.html when empty. It has to be there already.",
+            help="The path or HTTPS URL of an existing page that all visitors are redirected to. Defaults to "
+            "/maintenance.html.",
         ),
         Parameter(
             "let_through",
-            "Let through",
+            "Excluded paths",
             kind="list",
             required=False,
-            help="Paths that go on working, such as /health or /api/webhooks/*.",
+            help="Paths that remain available, such as /health or /api/webhooks/*.",
         ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Switch maintenance off.",
+    undo="Turn off maintenance mode.",
     usual_seconds=4,
     gives_up_seconds=120,
     settle_seconds=2,
@@ -142,9 +146,9 @@ MAINTENANCE_ON = Action(
 MAINTENANCE_OFF = replace(
     MAINTENANCE_ON,
     name="maintenance_off",
-    title="Let visitors in again",
+    title="Turn off maintenance mode",
     parameters=(),
-    undo="Switch maintenance on.",
+    undo="Turn on maintenance mode.",
     inverse="maintenance_on",
 )
 PAUSE = Action(
@@ -153,23 +157,21 @@ PAUSE = Action(
     parameters=(),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Serve the project again.",
+    undo="Resume the project.",
     usual_seconds=3,
     gives_up_seconds=120,
     settle_seconds=2,
     inverse="unpause",
     reversibility=Reversibility.AUTOMATIC,
 )
-UNPAUSE = replace(
-    PAUSE, name="unpause", title="Serve the paused project again", undo="Pause the project.", inverse="pause"
-)
+UNPAUSE = replace(PAUSE, name="unpause", title="Resume the project", undo="Pause the project.", inverse="pause")
 HOLD_RELEASES = Action(
     name="hold_releases",
-    title="Hold new releases back until somebody promotes one",
+    title="Turn off auto-promotion of new releases",
     parameters=(),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo="Promote a deployment, or switch “Auto-assign Custom Production Domains” on in the project's settings.",
+    undo="Promote a deployment, or turn on “Auto-assign Custom Production Domains” in the project settings.",
     usual_seconds=2,
     gives_up_seconds=30,
     settle_seconds=2,
@@ -183,39 +185,43 @@ STOP_ROLLING_RELEASE = replace(
             "deployment",
             "Deployment",
             required=False,
-            help="The one that the release brings. Left empty, it is that of the release under way.",
+            help="The deployment being rolled out. Defaults to that of the active rolling release.",
         ),
     ),
-    undo="Promote the deployment again; new releases then go live automatically again.",
+    undo="Promote the deployment again. This also turns auto-promotion back on.",
     usual_seconds=5,
     gives_up_seconds=180,
 )
 FINISH_ROLLING_RELEASE = replace(
     STOP_ROLLING_RELEASE,
     name="finish_rolling_release",
-    title="Give everybody the deployment of the rolling release",
-    undo="Roll production back to the deployment from before the release.",
+    title="Complete the rolling release",
+    undo="Roll back production to the deployment that was live before the release.",
 )
 CONTINUE_ROLLING_RELEASE = replace(
     FINISH_ROLLING_RELEASE,
     name="continue_rolling_release",
-    title="Let the rolling release go on to its next stage",
+    title="Advance the rolling release to the next stage",
     parameters=(
         *STOP_ROLLING_RELEASE.parameters,
-        Parameter("percent", "Share", kind="number", required=False, help="Filled in by the plan: that of the stage."),
+        Parameter(
+            "percent",
+            "Traffic percentage",
+            kind="number",
+            required=False,
+            help="Set automatically to the next stage's percentage.",
+        ),
     ),
-    undo="Stop the rolling release; Vercel cannot go one stage back.",
+    undo="Stop the rolling release. Vercel cannot return to a previous stage.",
 )
 CUT_OFF_PAGES = replace(
     HOLD_RELEASES,
     name="cut_off_pages",
-    title="Cut off open pages from an old deployment",
+    title="Move active sessions off an old deployment",
     parameters=(
-        Parameter(
-            "deployment", "Deployment", help="The id of the deployment whose server open pages must no longer use."
-        ),
+        Parameter("deployment", "Deployment", help="The ID of the deployment that active sessions must stop using."),
     ),
-    undo="Nothing has to be undone: deployments that are made later are protected again.",
+    undo="No undo needed. Skew protection still applies to newer deployments.",
 )
 ACTIONS = (
     ROLLBACK,

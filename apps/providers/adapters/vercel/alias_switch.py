@@ -29,33 +29,33 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outco
 MAX_HOSTNAME_LENGTH = 253
 NO_DEPLOYMENT = "none"
 ADVICE_BY_ERROR_CODE = {
-    "alias_in_use": "Another project or team has the address; take it away there first.",
-    "cert_missing": "There is no certificate for the address yet; issue one, then try again.",
-    "cert_expired": "The certificate of the address has expired; issue one, then try again.",
-    "deployment_not_ready": "Wait until the deployment is built.",
-    "gone": "The deployment has failed or was removed; choose another one.",
+    "alias_in_use": "The domain is assigned to another project or team. Remove it there first.",
+    "cert_missing": "The domain has no certificate. Issue one, then retry.",
+    "cert_expired": "The domain's certificate has expired. Issue a new one, then retry.",
+    "deployment_not_ready": "Wait for the deployment to finish building.",
+    "gone": "The deployment failed or was deleted. Choose another deployment.",
 }
 
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe which deployment the alias points to."""
     alias, target_id = call.parameters["alias"], call.parameters["deployment"]
-    path = f"/v4/aliases/{quote_path_segment(alias, 'an address', MAX_HOSTNAME_LENGTH)}"
+    path = f"/v4/aliases/{quote_path_segment(alias, 'a domain', MAX_HOSTNAME_LENGTH)}"
     response = API.read(access, path, {"projectId": access.settings.get("project_id"), **client.get_team_query(access)})
     if response.status == 404:
-        text = f"{alias} points to no deployment."
+        text = f"{alias} is not assigned to a deployment."
         return Observation(
             ObservedState.OTHER, text, {"serves": NO_DEPLOYMENT}, {alias: NO_DEPLOYMENT}, datetime.now(UTC)
         )
     body = response.json() if response.ok else None
     current_id = dig(body, "deploymentId") or dig(body, "deployment", "id")
     if redirect := dig(body, "redirect"):
-        text = f"{alias} redirects to {redirect} and serves no deployment of its own."
+        text = f"{alias} redirects to {redirect} and is not assigned to a deployment."
         return Observation(
             ObservedState.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, datetime.now(UTC)
         )
     if not isinstance(current_id, str):
-        raise API.build_read_error(access, response, f"The address {alias}")
+        raise API.build_read_error(access, response, f"Domain {alias}")
     state = ObservedState.DESIRED if current_id == target_id else ObservedState.OTHER
     return Observation(
         state, f"{alias} serves {current_id}.", {"serves": current_id}, {alias: current_id}, datetime.now(UTC)
@@ -65,8 +65,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Assign the alias to the deployment."""
     alias, target_id = call.parameters["alias"], call.parameters["deployment"]
-    quote_path_segment(alias, "an address", MAX_HOSTNAME_LENGTH)
-    path = f"/v2/deployments/{quote_path_segment(target_id, 'a deployment id')}/aliases"
+    quote_path_segment(alias, "a domain", MAX_HOSTNAME_LENGTH)
+    path = f"/v2/deployments/{quote_path_segment(target_id, 'a deployment ID')}/aliases"
     body = {"alias": alias, "redirect": None}
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
     if not response.ok:
@@ -74,10 +74,11 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     payload = response.json()
     if dig(payload, "alias") != alias:
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but not about {alias}. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Vercel returned {response.status}, but the response did not include {alias}. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
     previous_id = dig(payload, "oldDeploymentId")
-    text = f"Vercel switched {alias} to {target_id}" + (f"; it served {previous_id} before." if previous_id else ".")
+    text = f"Switched {alias} to {target_id}" + (f" (previously {previous_id})." if previous_id else ".")
     return Outcome(
         OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"alias": alias, "was": previous_id or ""}
     )
@@ -89,7 +90,7 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     if (
         not previous_id
         or previous_id == NO_DEPLOYMENT
-        or " " in previous_id
+        or " " in previous_id  # "redirect …" is not a deployment ID
         or previous_id == call.parameters.get("deployment")
     ):
         return None
@@ -99,9 +100,9 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """List what switching an alias does not change."""
     return (
-        "The project's other addresses: they stay on the deployment they serve now.",
-        "Environment variables: the deployment keeps those it was built with.",
-        "New releases: nothing pins the address, so the next release that goes live takes the address over.",
+        "The project's other domains stay on their current deployments.",
+        "The deployment keeps the environment variables it was built with.",
+        "New releases are not blocked. The next release that goes live takes over the domain.",
     )
 
 
@@ -111,7 +112,9 @@ def _classify_error(access: ConnectionConfig, response: Response, alias: str, ta
     if response.status == 409:
         error_text = API.extract_error_text(access, response)
         return ambiguous_outcome(
-            f"Vercel answered 409 when asked to {operation}: “{error_text}”. It may be there already: look.", response
+            f"Vercel returned 409 for the request to {operation}: “{error_text}”. The domain may already "
+            "point to that deployment. Check in Vercel.",
+            response,
         )
     outcome = outcomes.classify_error(access, response, operation)
     code = client.get_error_code(response)

@@ -24,7 +24,7 @@ def get_team_query(access: ConnectionConfig) -> dict[str, str]:
 
 def get_project_segment(access: ConnectionConfig) -> str:
     """Return the project ID as a path segment. Raises ProviderError if it is invalid."""
-    return quote_path_segment(access.settings.get("project_id"), "a Vercel project id")
+    return quote_path_segment(access.settings.get("project_id"), "a Vercel project ID")
 
 
 def get_deployment_id(deployment: Any) -> str:

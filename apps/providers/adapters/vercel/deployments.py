@@ -50,7 +50,7 @@ def fetch_deployment_page(access: ConnectionConfig, query: Query) -> tuple[list[
     body = response.json() if response.ok else None
     rows = dig(body, "deployments")
     if not isinstance(rows, list):
-        raise API.build_read_error(access, response, "The list of deployments")
+        raise API.build_read_error(access, response, "The deployment list")
     return rows, dig(body, "pagination", "next")
 
 

@@ -53,9 +53,9 @@ def validate_call(call: ActionCall) -> str:
     """Return an error message if the page or an exempt path is invalid, otherwise an empty string."""
     page = get_target_page(call)
     if page != OFF and not PAGE_RE.fullmatch(page):
-        return "“page” must be a path such as /maintenance.html, or an https address."
+        return "“page” must be a path, such as /maintenance.html, or an HTTPS URL."
     if not all(EXEMPT_PATH_RE.fullmatch(path) for path in _get_exempt_paths(call)):
-        return "“let_through” must be paths such as /health, with a “*” only at their end."
+        return "“let_through” must contain paths, such as /health. “*” is only allowed at the end of a path."
     return ""
 
 
@@ -70,12 +70,12 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     rules, target_page = routing_rules.fetch_rules(access), get_target_page(call)
     current_page = get_redirect_target(rules.live)
     text = (
-        f"Every visitor is sent to {current_page}."
+        f"Maintenance mode is on. Visitors are redirected to {current_page}."
         if current_page != OFF
-        else "Maintenance is off: nobody is redirected."
+        else "Maintenance mode is off."
     )
     if rules.draft is not None and current_page != target_page and not _is_draft_safe_to_publish(rules):
-        text += " Somebody has prepared other routing rules and not published them; that has to be settled first."
+        text += " Vercel has other unpublished routing changes. Publish or discard them first."
     state = ObservedState.DESIRED if _matches_call(rules.live, call) else ObservedState.OTHER
     # Disabling is valid whichever page is active, because an earlier step of the same plan may have enabled it.
     identity = {"maintenance": current_page} if call.action == MAINTENANCE_ON.name else {"rule": RULE_NAME}
@@ -87,11 +87,14 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     """Stage the change unless a matching draft exists, then publish it."""
     rules, target_page = routing_rules.fetch_rules(access), get_target_page(call)
     if _matches_call(rules.live, call):
-        return Outcome(OutcomeKind.SUCCEEDED, f"Maintenance is as wanted already ({target_page}). Nothing was sent.")
+        return Outcome(
+            OutcomeKind.SUCCEEDED,
+            f"Maintenance mode is already in the requested state ({target_page}). Nothing was sent.",
+        )
     if rules.draft is not None and not _is_draft_safe_to_publish(rules):
         return rejected_outcome(
-            "Somebody has prepared other routing rules at Vercel and not published them; publishing now would make "
-            "those live too. Nothing was changed. Publish or discard them at Vercel, then try again.",
+            "Vercel has other unpublished routing changes that this step would also publish. Nothing was "
+            "changed. Publish or discard them in Vercel, then retry.",
             needs_operator=True,
         )
     draft_id = rules.draft_id
@@ -119,8 +122,8 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """List what maintenance mode does not stop."""
     return (
-        "Cron jobs, queues and everything that does not come through the project's addresses goes on.",
-        "Pages that are open in browsers stay open until they ask the server again.",
+        "Cron jobs, queues and any other work that bypasses the project's domains keep running.",
+        "Pages already open in a browser are not redirected until their next request.",
     )
 
 
@@ -135,11 +138,11 @@ def _parse_exempt_paths(rules: Sequence[Mapping[str, Any]]) -> list[str]:
 
 def _matches_call(rules: Sequence[Mapping[str, Any]], call: ActionCall) -> bool:
     """Return True if the rules already redirect as the call requests."""
-    if call.action == MAINTENANCE_OFF.name or get_redirect_target(rules) == OFF:
-        return get_redirect_target(rules) == get_target_page(call)
-    return dig(_find_maintenance_rule(rules), "route", "src") == _build_source_pattern(call) and get_redirect_target(
-        rules
-    ) == get_target_page(call)
+    redirect_target = get_redirect_target(rules)
+    if call.action == MAINTENANCE_OFF.name or redirect_target == OFF:
+        return redirect_target == get_target_page(call)
+    source_pattern = dig(_find_maintenance_rule(rules), "route", "src")
+    return source_pattern == _build_source_pattern(call) and redirect_target == get_target_page(call)
 
 
 def _find_maintenance_rule(rules: Sequence[Mapping[str, Any]]) -> Mapping[str, Any] | None:
@@ -167,7 +170,7 @@ def _stage_draft(
     target_page = get_target_page(call)
     existing_rule = _find_maintenance_rule(rules.draft if rules.draft is not None else rules.live)
     routes_path, query = f"/v1/projects/{client.get_project_segment(access)}/routes", client.get_team_query(access)
-    rule_id = quote_path_segment(dig(existing_rule, "id"), "the id of a routing rule", 256) if existing_rule else ""
+    rule_id = quote_path_segment(dig(existing_rule, "id"), "a routing rule ID", 256) if existing_rule else ""
     if target_page == OFF:
         response = API.mutate(
             access, attempt, "DELETE", routes_path, query, body={"routeIds": [dig(existing_rule, "id")]}
@@ -180,11 +183,11 @@ def _stage_draft(
         body = {"route": _build_rule(call), "position": {"placement": "start"}}
         response = API.mutate(access, attempt, "POST", routes_path, query, body=body)
     if not response.ok:
-        return outcomes.classify_error(access, response, "prepare the maintenance rule")
+        return outcomes.classify_error(access, response, "stage the maintenance rule")
     draft_id = dig(response.json(), "version", "id")
     if not isinstance(draft_id, str):
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but did not name the draft. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Vercel returned {response.status} without a draft ID. {UNKNOWN_EFFECT_MESSAGE}", response
         )
     return draft_id
 
@@ -195,17 +198,20 @@ def _publish_draft(access: ConnectionConfig, attempt: AttemptContext, draft_id: 
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
     if not response.ok:
         outcome = outcomes.classify_error(access, response, "publish the maintenance rule")
-        text = "The rule is prepared as a draft; visitors are served as before as long as it is not published."
+        text = "The rule is saved as a draft and does not affect visitors until it is published."
+        # The draft was staged, so the standard "nothing changed" sentence would be wrong.
         return replace(outcome, message=f"{outcome.message.replace(' Nothing was changed.', '')} {text}")
     if not isinstance(dig(response.json(), "version"), dict):
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but did not name the published version. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Vercel returned {response.status} without the published version. {UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     text = (
-        "Maintenance is off." if target_page == OFF else f"Maintenance is on: every visitor is sent to {target_page}."
+        "Maintenance mode is off."
+        if target_page == OFF
+        else f"Maintenance mode is on. Visitors are redirected to {target_page}."
     )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel published it. {text}", status=response.status)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Published the routing change. {text}", status=response.status)
 
 
 def _build_source_pattern(call: ActionCall) -> str:
@@ -231,7 +237,8 @@ def _build_rule(call: ActionCall) -> dict[str, Any]:
     return {
         "name": RULE_NAME,
         "description": (
-            f"Switched on by the rollback portal, and off there too.{EXEMPT_PATHS_LABEL + paths if paths else ''}"
+            "Managed by Rollback Portal. Turn off maintenance mode in the "
+            f"portal.{EXEMPT_PATHS_LABEL + paths if paths else ''}"
         ),
         "enabled": True,
         "srcSyntax": "regex",

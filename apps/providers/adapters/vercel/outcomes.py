@@ -31,28 +31,30 @@ def classify_switch_response(response: Response, error_text: str, call: ActionCa
         body = response.json() if response.body.strip() else {}
         if not isinstance(body, dict) or "error" in body or "err" in body:
             return ambiguous_outcome(
-                f"Vercel answered {response.status}, but with an error: “{error_text}”. Look what is live.", response
+                f"Vercel returned {response.status} with an error: “{error_text}”. Check which deployment is live.",
+                response,
             )
-        queued_note = " It waits for a rolling release to end." if response.status == 202 else ""
+        queued_note = " The request is queued until the rolling release ends." if response.status == 202 else ""
         text = f"Vercel accepted the request to make {target} live.{queued_note}"
         return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"deployment": target})
     if response.status == 402:
         return rejected_outcome(
-            f"Vercel's plan does not allow {target}: “{error_text}”. On the Hobby plan only the deployment right "
-            "before the live one can be rolled back to. Nothing was changed; choose that one, or upgrade.",
+            f"Your Vercel plan does not allow switching to {target}: “{error_text}”. The Hobby plan can only "
+            "roll back to the previous deployment. Nothing was changed. Choose that deployment, or upgrade "
+            "the plan.",
             response=response,
         )
     if response.status == 409:
         return ambiguous_outcome(
-            f"Vercel answered 409 Conflict: “{error_text}”. {target} may be live already, or another request is "
-            "moving production. Look what is live before anything is repeated.",
+            f"Vercel returned 409 Conflict: “{error_text}”. {target} may already be live, or another "
+            "production change may be in progress. Check which deployment is live before retrying.",
             response,
         )
     return classify_error_response(response, f"make {target} live", error_text)
 
 
 def classify_error(access: ConnectionConfig, response: Response, operation: str, *, secret: str = "") -> Outcome:
-    """Return the outcome of an error response. `operation` completes the phrase "asked to …".
+    """Return the outcome of an error response. `operation` is a verb phrase, such as "pause the project".
 
     Vercel's error text is omitted if it contains `secret`. A 402 means a plan limit.
     """
@@ -60,9 +62,9 @@ def classify_error(access: ConnectionConfig, response: Response, operation: str,
     if secret and secret in error_text:
         error_text = ""
     if response.status == 402:
-        quote = f" It says: “{error_text}”." if error_text else ""
+        quote = f" Error: “{error_text}”." if error_text else ""
         return rejected_outcome(
-            f"Vercel's plan does not allow to {operation}.{quote} Nothing was changed.", response=response
+            f"Could not {operation}: your Vercel plan does not allow it.{quote} Nothing was changed.", response=response
         )
     return classify_error_response(response, operation, error_text)
 
@@ -82,7 +84,7 @@ def verify_switch(access: ConnectionConfig, call: ActionCall, observation: Obser
         for alias, deployment_id in deployments_by_alias.items()
     )
     if observation.seen is ObservedState.DESIRED:
-        return Verification(VerificationStatus.SATISFIED, f"All production addresses serve {target}.", lines)
+        return Verification(VerificationStatus.SATISFIED, f"All production domains serve {target}.", lines)
     if observation.seen is ObservedState.OTHER and not observation.in_progress:
         return _detect_failed_job(access, call) or Verification(VerificationStatus.NOT_YET, observation.summary, lines)
     return Verification(VerificationStatus.NOT_YET, observation.summary, lines)
@@ -100,8 +102,8 @@ def _detect_failed_job(access: ConnectionConfig, call: ActionCall) -> Verificati
     failed_aliases = production_state.fetch_failed_aliases(access, call.action) or {
         alias: deployment_id for alias, deployment_id in production.live.addresses.items() if deployment_id != target
     }
-    names = ", ".join(failed_aliases) or "an address it does not name"
-    text = f"Vercel gave up on {names}: production is not, or not wholly, on {target}."
+    names = ", ".join(failed_aliases) or "an unspecified domain"
+    text = f"Vercel failed to switch {names}. Some or all production domains are not serving {target}."
     return Verification(
         VerificationStatus.VIOLATED,
         text,

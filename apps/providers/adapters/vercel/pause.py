@@ -31,9 +31,9 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """Observe whether the project is paused. A missing `paused` field means that it is not."""
     body = production_state.fetch_project(access)
     if not isinstance(dig(body, "id"), str):
-        return Observation(ObservedState.UNREADABLE, "Vercel does not say whether the project is paused.")
+        return Observation(ObservedState.UNREADABLE, "Vercel did not report whether the project is paused.")
     paused = dig(body, "paused") is True
-    text = "The project is paused: visitors get Vercel's page." if paused else "The project is served."
+    text = "The project is paused. Visitors see a Vercel error page." if paused else "The project is not paused."
     state = ObservedState.DESIRED if paused is (call.action == PAUSE.name) else ObservedState.OTHER
     # Unpausing is valid regardless of who paused, because that may be an earlier step of the same plan.
     identity = {"paused": paused} if call.action == PAUSE.name else {"project": dig(body, "id")}
@@ -44,15 +44,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     """Pause or unpause the project."""
     path = f"/v1/projects/{client.get_project_segment(access)}/{call.action}"
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body={})
-    operation = "pause the project" if call.action == PAUSE.name else "serve the project again"
+    operation = "pause the project" if call.action == PAUSE.name else "resume the project"
     if not response.ok:
         return outcomes.classify_error(access, response, operation)
     body = response.json() if response.body.strip() else {}
     if not isinstance(body, dict) or "error" in body or "err" in body:
-        return ambiguous_outcome(
-            f"Vercel answered {response.status}, but with an error. {UNKNOWN_EFFECT_MESSAGE}", response
-        )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {operation}, and did.", status=response.status)
+        return ambiguous_outcome(f"Vercel returned {response.status} with an error. {UNKNOWN_EFFECT_MESSAGE}", response)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel completed the request to {operation}.", status=response.status)
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -64,8 +62,8 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """Describe how pausing or unpausing affects new releases."""
     if call.action == PAUSE.name:
-        return ("New releases: while the project is paused they are built and do not go live.",)
-    return ("A pin of a rollback: new releases go live automatically again, also where they did not before the pause.",)
+        return ("While the project is paused, new releases are built but do not go live.",)
+    return ("Resuming turns auto-promotion on, even if a rollback or a setting had turned it off before the pause.",)
 
 
 HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)

@@ -14,10 +14,10 @@ from rollback_portal.sdk.outcomes import dig
 
 DAY_SECONDS = 86_400
 REQUIRED_PERMISSIONS = {  # keys of the project's `permissions` object
-    "deploymentRollback": "roll production back",
-    "deploymentPromote": "promote",
+    "deploymentRollback": "roll back production",
+    "deploymentPromote": "promote deployments",
     "projectEnvVarsProduction": "change environment variables",
-    "projectRoutes": "switch maintenance",
+    "projectRoutes": "toggle maintenance mode",
 }
 EXPIRY_WARNING_DAYS = 14
 DEPLOY_PERMISSION, ENV_PERMISSION = "FullProductionDeployment", "EnvVariableManager"  # team permissions on top of roles
@@ -30,9 +30,9 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     try:
         production = production_state.fetch_production(access)
     except ProviderError as error:
-        return [Finding("error", f"{error} Look at the token, the project id and the team id.", "project")]
+        return [Finding("error", f"{error} Check the token, project ID and team ID.", "project")]
     project_names = {"id": production.project_id, "name": production.name} if production.project_id else {}
-    results = [Finding("ok", f"Signed in; the project {production.name} is there.", "project", project_names)]
+    results = [Finding("ok", f"Authenticated. Found project {production.name}.", "project", project_names)]
     checks: tuple[Callable[[], list[Finding]], ...] = (
         lambda: _check_permissions(access, production.permissions),
         lambda: _check_token_expiry(access),
@@ -55,12 +55,12 @@ def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, Any])
         return _check_team_role(access)
     missing_permissions = [label for name, label in REQUIRED_PERMISSIONS.items() if not permissions.get(name)]
     if not missing_permissions:
-        return [Finding("ok", "The token may do everything that the steps need.", "rights")]
+        return [Finding("ok", "The token has all required permissions.", "rights")]
     level = "error" if not permissions.get("deploymentRollback") else "warning"
     return [
         Finding(
             level,
-            f"The token may not: {', '.join(missing_permissions)}. Give its role or the token that right.",
+            f"The token does not have permission to: {', '.join(missing_permissions)}. Update the token or its role.",
             "rights",
         )
     ]
@@ -69,20 +69,23 @@ def _check_permissions(access: ConnectionConfig, permissions: Mapping[str, Any])
 def _check_team_role(access: ConnectionConfig) -> list[Finding]:
     team_id = access.settings.get("team_id", "")
     if not team_id:
-        return [Finding("ok", "A personal account: its owner may do everything the portal asks for.", "rights")]
+        return [Finding("ok", "This is a personal account. Its owner has all required permissions.", "rights")]
     membership = dig(_fetch_team(access), "membership")
     role, team_permissions = str(dig(membership, "role") or ""), dig(membership, "teamPermissions") or []
     if role in FULL_ACCESS_ROLES or DEPLOY_PERMISSION in team_permissions:
-        results = [Finding("ok", f"The token's role in the team ({role}) may move production.", "rights")]
+        results = [Finding("ok", f"The token's team role ({role}) can change the production deployment.", "rights")]
         if role not in FULL_ACCESS_ROLES and ENV_PERMISSION not in team_permissions:
-            text = f"The role {role} may not change environment variables: it needs “Environment Variable Manager”."
+            text = (
+                f"The {role} role cannot change environment variables without the “Environment Variable Manager” "
+                "permission."
+            )
             results.append(Finding("warning", text, "rights"))
         return results
     if role in READ_ONLY_ROLES:
-        text = f"The token's role in the team ({role}) may only look. It needs “Full Production Deployment”."
+        text = f"The token's team role ({role}) is read-only. Grant the “Full Production Deployment” permission."
         return [Finding("error", text, "rights")]
-    prefix = f"The role is {role}; whether" if role else "Whether"
-    text = f"{prefix} it may move production shows only when it is used. It needs “Full Production Deployment”."
+    role_note = f" (role: {role})" if role else ""
+    text = f"The token's permissions cannot be checked in advance{role_note}. It requires “Full Production Deployment”."
     return [Finding("warning" if role else "ok", text, "rights")]
 
 
@@ -90,7 +93,11 @@ def _check_token_expiry(access: ConnectionConfig) -> list[Finding]:
     token = dig(_fetch_optional(access, "/v5/user/tokens/current"), "token")
     if not isinstance(token, dict):
         return [
-            Finding("ok", "Vercel does not tell this token when it expires; look at the account's tokens.", "expiry")
+            Finding(
+                "ok",
+                "Vercel did not return the token's expiry date. Check it in your Vercel account settings.",
+                "expiry",
+            )
         ]
     expires_at = client.parse_timestamp_ms(token.get("expiresAt"))
     if expires_at is None:
@@ -98,27 +105,28 @@ def _check_token_expiry(access: ConnectionConfig) -> list[Finding]:
     days_remaining = (expires_at.timestamp() - time.time()) / DAY_SECONDS
     if days_remaining < EXPIRY_WARNING_DAYS:
         text = (
-            f"The token expires on {expires_at:%Y-%m-%d}, in {max(days_remaining, 0):.0f} days. Make a new one in time."
+            f"The token expires in {max(days_remaining, 0):.0f} days, on {expires_at:%Y-%m-%d}. Create a new "
+            "token before then."
         )
         return [Finding("warning", text, "expiry")]
-    return [Finding("ok", f"The token is good until {expires_at:%Y-%m-%d}.", "expiry")]
+    return [Finding("ok", f"The token is valid until {expires_at:%Y-%m-%d}.", "expiry")]
 
 
 def _check_live_deployment(production: production_state.ProductionState) -> list[Finding]:
     if production.paused:
-        return [Finding("warning", "The project is paused: visitors get a page of Vercel's.", "live")]
+        return [Finding("warning", "The project is paused. Visitors see a Vercel error page.", "live")]
     if production.live.moving_to:
-        return [Finding("warning", f"Vercel is moving production to {production.live.moving_to} just now.", "live")]
+        return [Finding("warning", f"Vercel is switching production to {production.live.moving_to}.", "live")]
     if production.live.addresses and not production.live.reference:
-        return [Finding("warning", "The production addresses do not all serve the same deployment.", "live")]
+        return [Finding("warning", "The production domains are serving different deployments.", "live")]
     if not production.live.reference:
-        return [Finding("warning", "Vercel does not say which deployment is live.", "live")]
-    results = [Finding("ok", f"Production serves {production.live.reference}.", "live")]
+        return [Finding("warning", "Vercel did not report which deployment is live.", "live")]
+    results = [Finding("ok", f"Production is serving {production.live.reference}.", "live")]
     if production.pinned:
-        text = "Production is pinned after a rollback: new releases do not go live until somebody promotes one."
+        text = "Releases are blocked after a rollback. Auto-promotion is off until a deployment is promoted."
         results.append(Finding("warning", text, "pinned"))
     elif production.auto_assigns is False:
-        text = "New releases do not go live automatically: automatic assignment of production domains is off."
+        text = "New releases do not go live automatically because auto-assignment of production domains is off."
         results.append(Finding("warning", text, "pinned"))
     return results
 
@@ -137,17 +145,18 @@ def _check_rollback_targets(access: ConnectionConfig, live_id: str) -> list[Find
             if deployment.reference != live_id and deployment.is_candidate is not False
         ]
     except ProviderError as error:
-        return [Finding("warning", f"{error} Targets have to be given by their id.", "deployments")]
+        return [Finding("warning", f"{error} Rollback targets must be specified by ID.", "deployments")]
     if not candidates:
-        return [Finding("warning", "There is no earlier production deployment to go back to.", "deployments")]
-    results = [Finding("ok", f"Production can go back to {len(candidates)} earlier deployments.", "deployments")]
+        return [Finding("warning", "No earlier production deployment is available to roll back to.", "deployments")]
+    results = [
+        Finding("ok", f"{len(candidates)} earlier deployments are available as rollback targets.", "deployments")
+    ]
     warning_cutoff, latest = time.time() + EXPIRY_WARNING_DAYS * DAY_SECONDS, candidates[0]
     if latest.expires_at and latest.expires_at.timestamp() < warning_cutoff:
-        text = (
-            f"{latest.reference}, the newest one to go back to, is deleted on {latest.expires_at:%Y-%m-%d}. "
-            "Keep it longer "
+        text = f"The latest rollback target, {latest.reference}, will be deleted on {latest.expires_at:%Y-%m-%d}. "
+        results.append(
+            Finding("warning", f"{text} Extend the project's deployment retention to keep it.", "deployments")
         )
-        results.append(Finding("warning", f"{text}in the project's deployment retention.", "deployments"))
     return results
 
 
@@ -155,11 +164,11 @@ def _check_plan(access: ConnectionConfig) -> list[Finding]:
     body = _fetch_team(access) if access.settings.get("team_id") else _fetch_optional(access, "/v2/user")
     plan = dig(body, "billing", "plan") or dig(body, "user", "billing", "plan")
     if plan == "hobby":
-        text = (
-            "On the Hobby plan Vercel goes back only to the deployment right before the live one; no webhooks either."
-        )
+        text = "The Vercel Hobby plan can only roll back to the previous deployment and does not support webhooks."
         return [Finding("warning", text, "plan")]
-    return [Finding("ok", f"The plan ({plan}) allows any earlier production deployment.", "plan")] if plan else []
+    return (
+        [Finding("ok", f"The {plan} plan can roll back to any earlier production deployment.", "plan")] if plan else []
+    )
 
 
 def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
@@ -167,20 +176,22 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
         project_variables = variables.list_production_variables(access)
         variables.fetch_project_values(access, project_variables)
     except ProviderError as error:
-        return [Finding("warning", f"{error} Changed environment variables cannot be told or put back.", "variables")]
+        return [
+            Finding("warning", f"{error} Environment variable changes cannot be detected or restored.", "variables")
+        ]
     sensitive_names = [variable.name for variable in project_variables if not variable.readable]
-    text = f"{len(project_variables)} environment variables of production can be read."
+    text = f"{len(project_variables)} production environment variables are readable."
     if sensitive_names:
         text = (
-            f"Of {len(project_variables)} environment variables, {len(sensitive_names)} are sensitive: "
-            "people have to put those back."
+            f"{len(sensitive_names)} of {len(project_variables)} environment variables are sensitive and can "
+            "only be restored manually."
         )
     results = [Finding("ok", text, "variables")]
     try:
         if live_id:
             variables.fetch_deployment_values(access, live_id)
     except ProviderError as error:
-        text = "Variables are compared by the times of their changes alone, and cannot be put back by the portal."
+        text = "Variables can only be compared by modification time, and the portal cannot restore them."
         results.append(Finding("warning", f"{error} {text}", "variables"))
     return results
 
@@ -189,19 +200,25 @@ def _check_routing_rules(access: ConnectionConfig) -> list[Finding]:
     try:
         rules = routing_rules.fetch_rules(access)
     except ProviderError as error:
-        return [Finding("warning", f"{error} Maintenance cannot be switched; pausing the project may do.", "routes")]
+        return [
+            Finding(
+                "warning",
+                f"{error} Maintenance mode is unavailable. You may be able to pause the project instead.",
+                "routes",
+            )
+        ]
     if (page := maintenance.get_redirect_target(rules.live)) != maintenance.OFF:
-        return [Finding("warning", f"Maintenance is on: every visitor is sent to {page}.", "routes")]
+        return [Finding("warning", f"Maintenance mode is on. Visitors are redirected to {page}.", "routes")]
     if rules.draft is not None:
-        text = "Somebody has prepared routing rules and not published them: maintenance waits until that is settled."
+        text = "Vercel has unpublished routing changes. Publish or discard them before using maintenance mode."
         return [Finding("warning", text, "routes")]
-    return [Finding("ok", "Maintenance can be switched by a routing rule; it is off.", "routes")]
+    return [Finding("ok", "Maintenance mode is available and currently off.", "routes")]
 
 
 def _check_rolling_release(access: ConnectionConfig) -> list[Finding]:
     path = f"/v1/projects/{client.get_project_segment(access)}/rolling-release"
     if dig(_fetch_optional(access, path, {"state": "ACTIVE", **client.get_team_query(access)}), "rollingRelease"):
-        text = "A rolling release is under way: a rollback ends it, a promotion waits for it."
+        text = "A rolling release is in progress. A rollback stops it, and a promotion waits for it to finish."
         return [Finding("warning", text, "rolling-release")]
     return []
 
@@ -209,7 +226,7 @@ def _check_rolling_release(access: ConnectionConfig) -> list[Finding]:
 def _fetch_team(access: ConnectionConfig) -> Any:
     try:
         return _fetch_optional(
-            access, f"/v2/teams/{quote_path_segment(access.settings.get('team_id'), 'a Vercel team id')}"
+            access, f"/v2/teams/{quote_path_segment(access.settings.get('team_id'), 'a Vercel team ID')}"
         )
     except ProviderError:
         return None  # malformed team ID; the project request succeeded anyway

@@ -92,7 +92,7 @@ def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
     response = client.API.read(access, f"/v9/projects/{client.get_project_segment(access)}", query)
     body = response.json() if response.ok else None
     if not isinstance(body, dict):
-        raise client.API.build_read_error(access, response, f"The project {access.settings.get('project_id')}")
+        raise client.API.build_read_error(access, response, f"Project {access.settings.get('project_id')}")
     return body
 
 
@@ -162,6 +162,7 @@ def fetch_failed_aliases(access: ConnectionConfig, kind: str) -> dict[str, str]:
 
 
 def _get_live_from_aliases(body: Mapping[str, Any]) -> LiveRelease | None:
+    """Return what the production domains serve, or None if none are listed. The reference is empty if they differ."""
     deployments_by_domain = {}
     for alias in dig(body, "alias") or []:
         is_production = str(dig(alias, "target") or dig(alias, "environment")).lower() == "production"
@@ -172,7 +173,7 @@ def _get_live_from_aliases(body: Mapping[str, Any]) -> LiveRelease | None:
         return None
     deployment_ids = set(deployments_by_domain.values())
     return LiveRelease(
-        deployment_ids.pop() if len(deployment_ids) == 1 else "", "the production addresses", deployments_by_domain
+        deployment_ids.pop() if len(deployment_ids) == 1 else "", "the production domains", deployments_by_domain
     )
 
 
@@ -181,11 +182,12 @@ def _get_live_from_project(body: Mapping[str, Any], job: AliasJob | None) -> Liv
     if isinstance(deployment_id, str):
         return LiveRelease(deployment_id, "the project's production target")
     if job and job.status == "succeeded":
-        return LiveRelease(job.target, "the last finished request to move addresses")
+        return LiveRelease(job.target, "the last completed promotion or rollback")
     return None
 
 
 def _fetch_live_fallback(access: ConnectionConfig) -> LiveRelease:
+    """Find the live deployment when the project object does not name it. The reference is empty if unknown."""
     response = client.API.read(
         access, f"/projects/{client.get_project_segment(access)}/production-deployment", client.get_team_query(access)
     )
@@ -203,8 +205,4 @@ def _fetch_live_fallback(access: ConnectionConfig) -> LiveRelease:
         )
     except ProviderError:
         latest = None  # last-resort endpoint; failure is not an error
-    return (
-        LiveRelease(latest.reference, "the newest deployment that served production")
-        if latest
-        else LiveRelease("", "nothing")
-    )
+    return LiveRelease(latest.reference, "the latest production deployment") if latest else LiveRelease("", "nothing")

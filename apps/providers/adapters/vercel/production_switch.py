@@ -35,30 +35,29 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         if not production.skew_protection_hours:
             return ResolvedParameters()
         text = (
-            f"Pages that are open now go on using {production.live.reference or 'the old server'} for up to "
-            f"{production.skew_protection_hours:g} hours (skew protection), "
-            f"until a step with “{CUT_OFF_PAGES.name}” ends that."
+            f"Skew protection keeps active sessions on {production.live.reference or 'the old deployment'} "
+            f"for up to {production.skew_protection_hours:g} hours. Add a “{CUT_OFF_PAGES.name}” step to move "
+            "them sooner."
         )
         return ResolvedParameters(notes=(("warning", text),))
     warnings = []
     if production.stages:
-        stage_list = ", ".join(f"{percent:g} %" for percent in production.stages)
+        stage_list = ", ".join(f"{percent:g}%" for percent in production.stages)
         text = (
-            f"Releases of this project go through stages ({stage_list}). This step skips them: "
-            "everybody gets it at once."
+            f"This project uses rolling releases ({stage_list}). This step skips the stages and sends all "
+            "traffic to the deployment immediately."
         )
         warnings.append(("warning", text))
     if call.action == PROMOTE_BUILD.name and production.pinned:
         text = (
-            f"Production was rolled back to {production.pinned.reference} and holds new releases back. "
-            "This step ends that."
+            f"Releases have been blocked since the rollback to {production.pinned.reference}. This step unblocks them."
         )
         return ResolvedParameters(notes=(*warnings, ("warning", text)))
     if production.auto_assigns is not False:
         return ResolvedParameters(notes=tuple(warnings))
     text = (
-        "New releases do not go live automatically now; after this step they do. If your team promotes each release by "
-        f"hand, let a step with “{HOLD_RELEASES.name}” follow."
+        "Auto-promotion is off, and this step turns it on. If your team promotes releases manually, add a "
+        f"“{HOLD_RELEASES.name}” step afterwards."
     )
     return ResolvedParameters(notes=(*warnings, ("warning", text)))
 
@@ -72,12 +71,12 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     production, wanted_id = production_state.fetch_production(access), call.parameters["deployment"]
     readings = dict(production.live.addresses) or {"production": production.live.reference}
     if not production.live.reference and not production.live.addresses:
-        return Observation(ObservedState.UNREADABLE, "Vercel does not say which deployment is live.")
+        return Observation(ObservedState.UNREADABLE, "Vercel did not report which deployment is live.")
     if moving_to := production.live.moving_to:
         readings["moving to"] = moving_to
         return Observation(
             ObservedState.OTHER,
-            f"Vercel is moving production to {moving_to} just now.",
+            f"Vercel is switching production to {moving_to}.",
             {"live": f"moving to {moving_to}"},
             readings,
             datetime.now(UTC),
@@ -85,9 +84,9 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
         )
     live_id = production.live.reference or f"mixed: {', '.join(sorted(set(production.live.addresses.values())))}"
     state = ObservedState.DESIRED if live_id == wanted_id else ObservedState.OTHER
-    summary = f"Production serves {live_id} (according to {production.live.source})."
+    summary = f"Production is serving {live_id} (source: {production.live.source})."
     if call.action == PROMOTE.name and live_id == wanted_id and production.pinned:
-        text = f"Production serves {live_id}, but new releases are blocked: they do not go live automatically."
+        text = f"Production is serving {live_id}, but releases are blocked (auto-promotion is off)."
         return Observation(
             ObservedState.OTHER,
             text,
@@ -103,10 +102,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Request the switch. Success means that Vercel accepted it, not that the aliases have moved."""
-    project_id, target = (
-        client.get_project_segment(access),
-        quote_path_segment(call.parameters["deployment"], "a deployment id"),
-    )
+    project_id = client.get_project_segment(access)
+    target = quote_path_segment(call.parameters["deployment"], "a deployment ID")
     if call.action == ROLLBACK.name:
         query = {"description": attempt.reason[:MAX_REASON_LENGTH], **client.get_team_query(access)}
         response = API.mutate(access, attempt, "POST", f"/v1/projects/{project_id}/rollback/{target}", query)
@@ -119,13 +116,14 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     outcome = outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
     if not has_stages or response.status != 201:
         return outcome
-    text = f"{outcome.message} It begins with the first stage of a rolling release, which the next request skips."
+    text = f"{outcome.message} This starts a rolling release, which the next attempt completes."
     return retry_later_outcome(text, response, STAGE_START_WAIT_SECONDS)
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that makes the baseline deployment live again."""
     previous_id = str(baseline.identity.get("live", ""))
+    # A value with a space ("moving to …", "mixed: …") describes a state and is not a deployment ID.
     if not previous_id or " " in previous_id or previous_id == call.parameters.get("deployment"):
         return None
     return ActionCall(INVERSE_ACTIONS[call.action], {"deployment": previous_id})
@@ -134,14 +132,14 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """List what switching production does not revert."""
     caveats = [
-        "Environment variables: the deployment keeps those it was built with.",
-        "Databases, queues and files: Vercel moves only addresses.",
+        "The deployment keeps the environment variables it was built with.",
+        "Databases, queues and files are not affected. Vercel only reassigns domains.",
     ]
     if call.action == ROLLBACK.name:
-        caveats.append("New releases: Vercel does not make them live until somebody promotes one.")
-        caveats.append("Cron jobs: they are those of the deployment that goes live.")
+        caveats.append("New releases do not go live until a deployment is promoted.")
+        caveats.append("Cron jobs revert to those of the restored deployment.")
     else:
-        caveats.append("New releases: they go live automatically afterwards, also where that was switched off before.")
+        caveats.append("Auto-promotion is turned on, even if it was off before.")
     return tuple(caveats)
 
 
@@ -161,8 +159,10 @@ def _observe_active_rollout(live_id: str, release: Any, readings: dict[str, str]
     The canary counts as live, because it is what the rollback reverts regardless of the release's progress.
     """
     canary_id = rolling_release.get_canary_id(release)
-    readings["rolling release"] = canary_id or "under way"
-    text = f"Production serves {live_id}, but a rolling release to {canary_id or 'another deployment'} is under way."
+    readings["rolling release"] = canary_id or "in progress"
+    text = (
+        f"Production is serving {live_id}, but a rolling release to {canary_id or 'another deployment'} is in progress."
+    )
     return Observation(
         ObservedState.OTHER, text, {"live": canary_id or f"more than {live_id}"}, readings, datetime.now(UTC)
     )

@@ -37,15 +37,15 @@ def observe_auto_assignment(access: ConnectionConfig, call: ActionCall, attempt:
     project = production_state.fetch_project(access)
     auto_assigns = dig(project, AUTO_ASSIGN_FIELD)
     if not isinstance(auto_assigns, bool):
-        return Observation(ObservedState.UNREADABLE, "Vercel does not say whether new releases go live automatically.")
-    text = "New releases go live automatically." if auto_assigns else "New releases wait until somebody promotes them."
+        return Observation(ObservedState.UNREADABLE, "Vercel did not report whether auto-promotion is on.")
+    text = "New releases go live automatically." if auto_assigns else "New releases must be promoted manually."
     state = ObservedState.OTHER if auto_assigns else ObservedState.DESIRED
     return Observation(state, text, _build_identity(project), {"goes live": auto_assigns}, datetime.now(UTC))
 
 
 def hold_releases(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Disable auto-assignment of production domains."""
-    return _update_setting(access, attempt, AUTO_ASSIGN_FIELD, False, "hold new releases back")
+    return _update_setting(access, attempt, AUTO_ASSIGN_FIELD, False, "turn off auto-promotion")
 
 
 def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
@@ -53,13 +53,13 @@ def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt:
     project, old_deployment = production_state.fetch_project(access), call.parameters["deployment"]
     hours = production_state.get_skew_protection_hours(project)
     if not hours:
-        text = "The project has no skew protection: open pages use the live deployment."
+        text = "Skew protection is off, so active sessions use the live deployment."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
     boundary_ms, created_ms = dig(project, SKEW_BOUNDARY_FIELD), _fetch_created_ms(access, old_deployment)
     if isinstance(boundary_ms, int | float) and boundary_ms > created_ms:
-        text = f"Pages that came from {old_deployment} or an older deployment use the live deployment."
+        text = f"Sessions started on {old_deployment} or earlier now use the live deployment."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
-    text = f"Pages that came from {old_deployment} and are still open go on using its server for up to {hours:g} hours."
+    text = f"Active sessions on {old_deployment} can keep using it for up to {hours:g} hours."
     return Observation(ObservedState.OTHER, text, _build_identity(project), as_of=datetime.now(UTC))
 
 
@@ -71,7 +71,7 @@ def set_skew_boundary(access: ConnectionConfig, call: ActionCall, attempt: Attem
         attempt,
         SKEW_BOUNDARY_FIELD,
         _fetch_created_ms(access, old_deployment) + 1,
-        f"cut off the open pages of {old_deployment}",
+        f"move active sessions off {old_deployment}",
     )
 
 
@@ -89,30 +89,30 @@ def _update_setting(
         return outcomes.classify_error(access, response, operation)
     if not isinstance(dig(response.json(), "id"), str):
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but not about the project. {UNKNOWN_EFFECT_MESSAGE}", response
+            f"Vercel returned {response.status}, but the response did not include the project. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {operation}, and did.", status=response.status)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel completed the request to {operation}.", status=response.status)
 
 
 def _fetch_created_ms(access: ConnectionConfig, deployment: str) -> int:
     """Return a deployment's creation time in Unix milliseconds. Raises ProviderError."""
     response = API.read(
-        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment id')}", client.get_team_query(access)
+        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment ID')}", client.get_team_query(access)
     )
     created_ms = dig(response.json(), "createdAt") if response.ok else None
     if not isinstance(created_ms, int | float):
-        raise API.build_read_error(access, response, f"The deployment {deployment}")
+        raise API.build_read_error(access, response, f"Deployment {deployment}")
     return int(created_ms)
 
 
 def _list_hold_caveats(call: ActionCall) -> Sequence[str]:
-    return ("New releases are built and wait; somebody has to promote each of them.",)
+    return ("New releases are still built, but each must be promoted manually.",)
 
 
 def _list_cut_off_caveats(call: ActionCall) -> Sequence[str]:
-    return (
-        "What people have typed into pages that are open: it is lost if the live version does not know their form.",
-    )
+    return ("Unsaved form input in active sessions is lost if the live version does not support the form.",)
 
 
 HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, _list_hold_caveats)

@@ -22,13 +22,13 @@ def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """
     personal_response = API.read(access, "/v10/projects", {"limit": PAGE_SIZE})
     if personal_response.status not in (200, 403, 404):
-        raise API.build_read_error(access, personal_response, "The list of projects")
+        raise API.build_read_error(access, personal_response, "The project list")
     projects_by_id = {
         resource.settings["project_id"]: resource for resource in _parse_projects(personal_response.json(), "", "")
     }
     teams = _list_teams(access)
     if not teams and personal_response.status != 200:
-        raise API.build_read_error(access, personal_response, "The list of projects")
+        raise API.build_read_error(access, personal_response, "The project list")
     for team in teams:
         team_name = str(dig(team, "name") or dig(team, "slug") or "")
         projects_by_id |= {
@@ -46,7 +46,7 @@ def _list_teams(access: ConnectionConfig) -> list[Any]:
         return []
     teams = dig(response.json(), "teams") if response.ok else None
     if not isinstance(teams, list):
-        raise API.build_read_error(access, response, "The list of teams")
+        raise API.build_read_error(access, response, "The team list")
     return [team for team in teams if isinstance(dig(team, "id"), str)]
 
 
@@ -55,7 +55,7 @@ def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) 
     for _ in range(MAX_DISCOVERED_RESOURCES // PAGE_SIZE):
         response = API.read(access, "/v10/projects", {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor})
         if not response.ok:
-            raise API.build_read_error(access, response, f"The list of projects of {team_name}")
+            raise API.build_read_error(access, response, f"The project list for {team_name}")
         yield from _parse_projects(response.json(), team_id, team_name)
         cursor = dig(response.json(), "pagination", "next")
         if not cursor:

@@ -86,20 +86,20 @@ class Vercel(Provider):
     settings = (
         Field(
             "project_id",
-            "Project id",
-            help="From the project's settings; begins with prj_.",
+            "Project ID",
+            help="Shown in the Vercel project settings. Starts with prj_.",
             placeholder="prj_…",
         ),
         Field(
             "team_id",
-            "Team id",
+            "Team ID",
             required=False,
-            help="Of the team that has the project. Only an older personal account has none.",
+            help="The team that owns the project. Leave empty only for a legacy personal account.",
             placeholder="team_…",
         ),
     )
     credentials = (
-        Field("token", "Access token", help="Its role needs “Full Production Deployment”."),
+        Field("token", "Access token", help="The token's role requires the “Full Production Deployment” permission."),
         WEBHOOK_SECRET,
     )
     hook = WebhookScheme("x-vercel-signature", "sha1", identity=("id",), event=("type",))

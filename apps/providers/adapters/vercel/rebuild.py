@@ -57,17 +57,16 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     warnings = []
     if call.action != BUILD.name and (source := _resolve_source(access, call)).prebuilt:
         text = (
-            f"{source.name} was built elsewhere (vercel deploy --prebuilt), so Vercel takes the same output again: "
-            "changed variables that are built in stay as they were. Run your own pipeline to build anew."
+            f"{source.name} was prebuilt (vercel deploy --prebuilt), so Vercel reuses its output and "
+            "build-time variables are not updated. Run your own pipeline to rebuild it."
         )
         warnings.append(("warning", text))
     pinned = None if _is_staged_only(call) else production_state.fetch_production(access).pinned
     if not pinned:
         return ResolvedParameters(notes=tuple(warnings))
     text = (
-        f"Production was rolled back to {pinned.reference} and takes no new build automatically, so this step will "
-        "fail. "
-        f"In the playbook, set “until: built” here and add a step with “{PROMOTE_BUILD.name}”."
+        f"This step will fail because auto-promotion has been off since the rollback to {pinned.reference}. "
+        f"In the playbook, set “until: built” on this step and add a “{PROMOTE_BUILD.name}” step."
     )
     return ResolvedParameters(notes=(*warnings, ("warning", text)))
 
@@ -78,14 +77,14 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     identity = {"source": source.name, "build": "absent"}
     build = _find_build_by_meta(access, STEP_META_KEY, attempt.marker) if attempt else None
     if not build:
-        text = f"{source.name} has not been built by this step."
+        text = f"This step has not built {source.name}."
         return Observation(ObservedState.OTHER, text, identity, as_of=datetime.now(UTC))
     state = str(dig(build, "readyState") or dig(build, "state") or "unknown")
     readings = {"deployment": client.get_deployment_id(build), "state": state, "error": _get_alias_error(build)}
     commit = dig(build, "meta", "githubCommitSha")
     if isinstance(commit, str) and commit:
         readings["commit"] = f"{commit[:7]}: {sanitise_text(dig(build, 'meta', 'githubCommitMessage'))}"
-    text = f"The new build {readings['deployment']} is {state}."
+    text = f"Build {readings['deployment']} is {state}."
     return Observation(ObservedState.DESIRED, text, {**identity, "build": "there"}, readings, datetime.now(UTC))
 
 
@@ -107,7 +106,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     deployment_id = client.get_deployment_id(deployment)
     if not deployment_id or dig(deployment, "error"):
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but did not name the new deployment. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Vercel returned {response.status} without a deployment ID. {UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
     text = f"Vercel queued a new build of {source.name}: {deployment_id}."
@@ -122,13 +121,16 @@ def verify(access: ConnectionConfig, call: ActionCall, observation: Observation)
     if observation.seen is not ObservedState.DESIRED:
         return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
     if state in FAILED_STATES:
-        text = f"The new build {deployment_id} ended as {state}; production was not changed. Read its log at Vercel."
+        text = (
+            f"Build {deployment_id} ended with status {state}. Production was not changed. See the build logs in "
+            "Vercel."
+        )
         return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
     if state != "READY":
         return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
     if _is_staged_only(call):
         commit_note = f" of commit {observation.readings['commit']}" if "commit" in observation.readings else ""
-        text = f"The new build {deployment_id}{commit_note} is ready. Nobody gets it before it is promoted."
+        text = f"Build {deployment_id}{commit_note} is ready. It receives no traffic until it is promoted."
         return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
     try:
         production = production_state.fetch_production(access)
@@ -142,29 +144,29 @@ def list_caveats(call: ActionCall) -> Sequence[str]:
     if call.action == BUILD.name:
         return ()
     return (
-        "The source: the same commit is built again. Output that was built elsewhere is taken again as it is.",
-        "Sensitive and shared variables that were changed outside the portal: they are as they are now.",
+        "The same commit is rebuilt. Prebuilt output is reused unchanged.",
+        "Sensitive and shared variables changed outside the portal keep their current values.",
     )
 
 
 def _verify_live(production: production_state.ProductionState, deployment_id: str, alias_error: str) -> Verification:
+    """Verify that a ready build is live. Fail if blocked releases or an alias error prevent that."""
     lines = tuple(
         ("done" if served_id == deployment_id else "running", f"{alias} → {served_id}")
         for alias, served_id in production.live.addresses.items()
     )
     if production.live.reference == deployment_id:
-        return Verification(VerificationStatus.SATISFIED, f"The new build {deployment_id} is live.", lines)
+        return Verification(VerificationStatus.SATISFIED, f"Build {deployment_id} is live.", lines)
     if production.pinned:
         text = (
-            f"The new build {deployment_id} is ready but staged, "
-            f"because production is pinned to {production.pinned.reference}. "
-            "Promote it to make it live; that also ends the pin."
+            f"Build {deployment_id} is ready but staged, because releases are blocked after the rollback to "
+            f"{production.pinned.reference}. Promote the build to make it live and unblock releases."
         )
         return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
     if alias_error:
-        text = f"The new build {deployment_id} is ready, but its addresses were not assigned: {alias_error}."
+        text = f"Build {deployment_id} is ready, but its domains were not assigned: {alias_error}."
         return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
-    return Verification(VerificationStatus.NOT_YET, f"The new build {deployment_id} is ready and not yet live.", lines)
+    return Verification(VerificationStatus.NOT_YET, f"Build {deployment_id} is ready but not live yet.", lines)
 
 
 def _is_staged_only(call: ActionCall) -> bool:
@@ -175,15 +177,15 @@ def _resolve_source(access: ConnectionConfig, call: ActionCall) -> BuildSource:
     """Return the build source. Raises ProviderError if the deployment belongs to another project."""
     if call.action == BUILD.name:
         return _resolve_branch_source(access, call.parameters["branch"])
-    deployment_id = quote_path_segment(call.parameters["deployment"], "a deployment id")
+    deployment_id = quote_path_segment(call.parameters["deployment"], "a deployment ID")
     response = API.read(access, f"/v13/deployments/{deployment_id}", client.get_team_query(access))
     body: Any = response.json() if response.ok else None
     if not response.ok or not isinstance(dig(body, "name"), str):
-        raise API.build_read_error(access, response, f"The deployment {deployment_id}")
+        raise API.build_read_error(access, response, f"Deployment {deployment_id}")
     project_id = str(dig(body, "project", "id") or dig(body, "projectId") or "")
     project_identifiers = (project_id, str(dig(body, "project", "name") or ""), "")
     if project_id and access.settings.get("project_id") not in project_identifiers:
-        raise ProviderError(f"The deployment {deployment_id} belongs to another project ({project_id}).")
+        raise ProviderError(f"Deployment {deployment_id} belongs to another project ({project_id}).")
     canonical_id = client.get_deployment_id(body) or deployment_id
     return BuildSource(canonical_id, str(body["name"]), {"deploymentId": canonical_id}, dig(body, "prebuilt") is True)
 
@@ -193,7 +195,7 @@ def _resolve_branch_source(access: ConnectionConfig, branch: str) -> BuildSource
     project = production_state.fetch_project(access)
     git_provider, repo_id = dig(project, "link", "type"), dig(project, "link", "repoId")
     if git_provider != "github" or not repo_id:
-        raise ProviderError("The project is not connected to a repository at GitHub, so the portal cannot build it.")
+        raise ProviderError("Cannot build the branch: the Vercel project is not connected to a GitHub repository.")
     request_fields = {
         "project": dig(project, "id"),
         "gitSource": {"type": git_provider, "repoId": repo_id, "ref": branch},
@@ -205,7 +207,7 @@ def _get_alias_error(deployment: Any) -> str:
     """Return the reason Vercel did not assign the deployment's aliases, or an empty string."""
     error = dig(deployment, "aliasError")
     if not error and dig(deployment, "checks", "deploymentAlias", "state") == "failed":
-        error = "a check of the deployment failed"
+        error = "a deployment check failed"
     return sanitise_text(dig(error, "message") or dig(error, "code") or error or "")
 
 
@@ -229,8 +231,8 @@ def promote_build(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     build = _find_build_by_meta(access, RUN_META_KEY, attempt.run) if attempt.run else None
     if not build:
         return rejected_outcome(
-            f"Vercel lists no build that this run has made: a step with {REDEPLOY.name} or {BUILD.name} comes first. "
-            "Nothing was sent."
+            f"No build from this run found in Vercel. Nothing was sent. Add a {REDEPLOY.name} or {BUILD.name} "
+            "step before this one."
         )
     return production_switch.apply(
         access, ActionCall(PROMOTE.name, {"deployment": client.get_deployment_id(build)}), attempt

@@ -41,21 +41,19 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     if not canary_id:
         if call.action == STOP_ROLLING_RELEASE.name:
             return ResolvedParameters(
-                notes=(("ok", "No rolling release is under way now, so there is nothing to stop."),)
+                notes=(("ok", "No rolling release is in progress, so there is nothing to stop."),)
             )
-        raise ProviderError("No rolling release is under way, so there is nothing to go on with.")
+        raise ProviderError("No rolling release is in progress.")
     if call.parameters.get("deployment") not in (None, "", canary_id):
-        raise ProviderError(
-            f"The rolling release that is under way brings {canary_id}, not {call.parameters['deployment']}."
-        )
+        raise ProviderError(f"The active rolling release is for {canary_id}, not {call.parameters['deployment']}.")
     if call.action != CONTINUE_ROLLING_RELEASE.name:
         return ResolvedParameters(
-            {"deployment": canary_id}, (("ok", f"{canary_id} gets {percent:g} % of the traffic now."),)
+            {"deployment": canary_id}, (("ok", f"{canary_id} currently receives {percent:g}% of traffic."),)
         )
     next_percent = dig(release, "nextStage", "targetPercentage")
     if not isinstance(next_percent, int | float):
-        raise ProviderError(f"{canary_id} is in its last stage. Use “{FINISH_ROLLING_RELEASE.name}”.")
-    notes = (("ok", f"{canary_id} gets {percent:g} % of the traffic now, and {next_percent:g} % after this step."),)
+        raise ProviderError(f"{canary_id} is in the final stage. Use “{FINISH_ROLLING_RELEASE.name}”.")
+    notes = (("ok", f"This step increases traffic to {canary_id} from {percent:g}% to {next_percent:g}%."),)
     return ResolvedParameters({"deployment": canary_id, "percent": next_percent}, notes)
 
 
@@ -64,14 +62,15 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     target_id, release = call.parameters.get("deployment") or "", rolling_release.fetch_active(access)
     canary_id, percent = rolling_release.get_canary_id(release), rolling_release.get_canary_percent(release)
     if release and (not target_id or target_id == canary_id):
-        text = f"A rolling release gives {canary_id or 'the new deployment'} {percent:g} % of the traffic."
+        text = f"A rolling release is sending {percent:g}% of traffic to {canary_id or 'the new deployment'}."
+        # Without a target percentage, 101 ensures that the stage never counts as reached.
         stage_reached = call.action == CONTINUE_ROLLING_RELEASE.name and percent >= float(
             call.parameters.get("percent") or 101
         )
         state = ObservedState.DESIRED if stage_reached else ObservedState.OTHER
         return Observation(state, text, {"brings": canary_id}, {"percent": percent}, datetime.now(UTC))
     live_id = production_state.fetch_production(access).live.reference
-    text = f"No rolling release to {target_id or 'another deployment'} is under way. Production serves {live_id}."
+    text = f"No rolling release to {target_id or 'another deployment'} is in progress. Production is serving {live_id}."
     is_stopped = call.action == STOP_ROLLING_RELEASE.name and (not target_id or live_id != target_id)
     is_done = is_stopped or (call.action != STOP_ROLLING_RELEASE.name and live_id == target_id)
     return Observation(
@@ -82,16 +81,14 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Send a single request, and only for the approved deployment."""
     release = rolling_release.fetch_active(access)
-    canary_id, previous_id = (
-        rolling_release.get_canary_id(release),
-        client.get_deployment_id(dig(release, "currentDeployment")),
-    )
+    canary_id = rolling_release.get_canary_id(release)
+    previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
     if not canary_id or call.parameters.get("deployment") not in (None, "", canary_id):
-        return rejected_outcome("The rolling release that was approved is not under way any more. Nothing was sent.")
+        return rejected_outcome("The approved rolling release is no longer in progress. Nothing was sent.")
     if call.action == STOP_ROLLING_RELEASE.name:
         if not previous_id:
             return rejected_outcome(
-                "Vercel does not say which deployment was there before the release. Nothing was sent."
+                "Vercel did not report which deployment was live before the release. Nothing was sent."
             )
         return production_switch.apply(access, ActionCall(ROLLBACK.name, {"deployment": previous_id}), attempt)
     if call.action == FINISH_ROLLING_RELEASE.name:
@@ -99,25 +96,23 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     next_index = dig(release, "nextStage", "index")
     if not isinstance(next_index, int):
         return rejected_outcome(
-            f"{canary_id} is in its last stage. Nothing was sent. Use “{FINISH_ROLLING_RELEASE.name}”."
+            f"{canary_id} is in the final stage. Nothing was sent. Use “{FINISH_ROLLING_RELEASE.name}”."
         )
     path = f"/v1/projects/{client.get_project_segment(access)}/rolling-release/approve-stage"
     body = {"nextStageIndex": next_index, "canaryDeploymentId": canary_id}
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
     if not response.ok:
-        return outcomes.classify_error(access, response, f"give {canary_id} its next share of the traffic")
-    return Outcome(
-        OutcomeKind.SUCCEEDED, f"Vercel gives {canary_id} its next share of the traffic.", status=response.status
-    )
+        return outcomes.classify_error(access, response, f"advance {canary_id} to the next stage")
+    return Outcome(OutcomeKind.SUCCEEDED, f"Advanced {canary_id} to the next stage.", status=response.status)
 
 
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """List what the step does not change."""
     if call.action != STOP_ROLLING_RELEASE.name:
-        return ("Databases, queues and files: Vercel moves only traffic.",)
+        return ("Databases, queues and files are not affected. Vercel only shifts traffic.",)
     return (
-        "New releases: Vercel does not make them live until somebody promotes one.",
-        "What visitors of the new deployment have written meanwhile.",
+        "New releases do not go live until a deployment is promoted.",
+        "Data written through the new deployment is not reverted.",
     )
 
 

@@ -16,8 +16,8 @@ from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 REPLACED = Check(
     name="replaced",
-    title="Visitors get a newer build",
-    parameters=(Parameter("deployment", "Deployment", help="The id of the deployment that must not serve any more."),),
+    title="Check that a newer build is live",
+    parameters=(Parameter("deployment", "Deployment", help="The ID of the deployment that should no longer be live."),),
 )
 
 
@@ -25,24 +25,21 @@ def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     """Compare the live deployment with the given one. Raises ProviderError."""
     old_id, production = call.parameters["deployment"], production_state.fetch_production(access)
     if not production.live.reference:
-        raise ProviderError("Vercel does not say which single deployment is live.")
+        raise ProviderError("Vercel did not report a single live deployment.")
     if production.live.reference == old_id:
-        pinned_note = (
-            " New builds wait, because production was rolled back: promote the new one." if production.pinned else ""
-        )
-        text = f"Visitors still get {old_id}.{pinned_note}"
+        pinned_note = " Releases are blocked after a rollback. Promote the new build." if production.pinned else ""
+        text = f"{old_id} is still live.{pinned_note}"
         return CheckResult(False, text, (("failed", text),))
-    live_deployment, old_deployment = (
-        _fetch_deployment(access, production.live.reference),
-        _fetch_deployment(access, old_id),
-    )
+    live_deployment = _fetch_deployment(access, production.live.reference)
+    old_deployment = _fetch_deployment(access, old_id)
     commit = (
         f"{str(dig(live_deployment, 'meta', 'githubCommitSha') or '')[:7]} "
         f"“{sanitise_text(dig(live_deployment, 'meta', 'githubCommitMessage'))}”"
     )
     is_newer = live_deployment["createdAt"] > old_deployment["createdAt"]
     text = (
-        f"Visitors get {production.live.reference}, {'newer' if is_newer else 'older'} than {old_id}: commit {commit}."
+        f"{production.live.reference} is live and is {'newer' if is_newer else 'older'} than {old_id} (commit "
+        f"{commit})."
     )
     return CheckResult(is_newer, text, (("done" if is_newer else "failed", text),))
 
@@ -50,10 +47,10 @@ def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
 def _fetch_deployment(access: ConnectionConfig, deployment_id: str) -> dict[str, Any]:
     response = API.read(
         access,
-        f"/v13/deployments/{quote_path_segment(deployment_id, 'a deployment id')}",
+        f"/v13/deployments/{quote_path_segment(deployment_id, 'a deployment ID')}",
         client.get_team_query(access),
     )
     body = response.json() if response.ok else None
     if not isinstance(body, dict) or not isinstance(dig(body, "createdAt"), int | float):
-        raise API.build_read_error(access, response, f"The deployment {deployment_id}")
+        raise API.build_read_error(access, response, f"Deployment {deployment_id}")
     return body

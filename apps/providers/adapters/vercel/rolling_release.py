@@ -18,7 +18,7 @@ def fetch_active(access: ConnectionConfig) -> Any:
     path = f"/v1/projects/{client.get_project_segment(access)}/rolling-release"
     response = client.API.read(access, path, {"state": "ACTIVE", **client.get_team_query(access)})
     if not response.ok:
-        error = client.API.build_read_error(access, response, "Whether a rolling release is under way")
+        error = client.API.build_read_error(access, response, "The rolling release status")
         if isinstance(error, AccessDeniedError):
             return None
         raise error
@@ -46,22 +46,20 @@ def complete(access: ConnectionConfig, attempt: AttemptContext, deployment: str)
     body = {"canaryDeploymentId": deployment}
     response = client.API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
     if not response.ok:
-        return outcomes.classify_error(access, response, f"give everybody {deployment}")
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel gives everybody {deployment}.", status=response.status)
+        return outcomes.classify_error(access, response, f"send all traffic to {deployment}")
+    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel is sending all traffic to {deployment}.", status=response.status)
 
 
 def canary_and_shares(access: ConnectionConfig) -> tuple[str, dict[str, float]]:
-    """Return the canary deployment and each deployment's traffic in percent; both empty without a rolling release.
+    """Return the canary deployment and each deployment's traffic in percent.
 
-    Where Vercel does not tell, nothing is known, and that is no error.
+    Both are empty if no rolling release is active or it cannot be read.
     """
     try:
         release = fetch_active(access)
     except ProviderError:
         return "", {}
-    old, new, share = (
-        client.get_deployment_id(dig(release, "currentDeployment")),
-        get_canary_id(release),
-        get_canary_percent(release),
-    )
-    return new, {old: 100 - share, new: share} if old and new and share else {}
+    previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
+    canary_id, percent = get_canary_id(release), get_canary_percent(release)
+    shares = {previous_id: 100 - percent, canary_id: percent} if previous_id and canary_id and percent else {}
+    return canary_id, shares

@@ -10,22 +10,23 @@ from rollback_portal.sdk.outcomes import sanitise_text
 
 VARIABLES_UNCHANGED = Check(
     name="variables_unchanged",
-    title="Environment variables are those of a deployment",
+    title="Check that environment variables match a deployment",
     parameters=(
         Parameter(
             "deployment",
             "Deployment",
             required=False,
-            help="The id of the deployment whose variables are wanted. Left empty, it is the live one: nothing was "
-            "changed since it was built.",
+            help="The ID of the deployment with the expected variables. Defaults to the live deployment, to "
+            "detect changes since it was built.",
         ),
         Parameter(
             "compared_with",
-            "Compared with",
+            "Compare with",
             kind="choice",
             required=False,
             choices=("project", "live"),
-            help="project (as it would be built now, the default) or live (as the live deployment was built).",
+            help="project (default) uses the current project settings. live uses the values that the live "
+            "deployment was built with.",
         ),
     ),
 )
@@ -37,29 +38,29 @@ def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     fingerprint_key = require_credential(access, "token", "Vercel").encode()
     source_id = call.parameters.get("deployment") or production_state.fetch_production(access).live.reference
     if not source_id:
-        raise ProviderError("Vercel does not say which single deployment is live.")
+        raise ProviderError("Vercel did not report a single live deployment.")
     compared_id, compared_label = "", "the project"
     if call.parameters.get("compared_with") == "live":
         compared_id = production_state.fetch_production(access).live.reference
         if not compared_id:
-            raise ProviderError("Vercel does not say which single deployment is live.")
+            raise ProviderError("Vercel did not report a single live deployment.")
         compared_label = f"the live deployment {compared_id}"
     differences = diff_variables(
         variables.fetch_snapshot(access, fingerprint_key, source_id),
         variables.fetch_snapshot(access, fingerprint_key, compared_id),
     )
     if not differences:
-        text = f"The environment variables of {compared_label} are those of {source_id}."
+        text = f"Environment variables in {compared_label} match {source_id}."
         return CheckResult(True, text, (("done", text),))
     lines = tuple(("failed", _format_change(change)) for change in differences[:MAX_LISTED_CHANGES])
     names = ", ".join(sanitise_text(change.name) for change in differences[:MAX_LISTED_CHANGES])
     return CheckResult(
-        False, f"{len(differences)} variables of {compared_label} differ from {source_id}: {names}.", lines
+        False, f"{len(differences)} variables in {compared_label} differ from {source_id}: {names}.", lines
     )
 
 
 def _format_change(change: VariableChange) -> str:
     time_note = f" on {change.changed_at:%Y-%m-%d %H:%M} UTC" if change.changed_at else ""
     is_certain = change.kind in (ADDED, REMOVED) or (change.before and change.after)
-    inference_note = "" if is_certain else " (told by its time: the value cannot be read)"
+    inference_note = "" if is_certain else " (based on modification time; the value is not readable)"
     return f"{sanitise_text(change.name)}: {change.kind}{time_note}{inference_note}"

@@ -37,7 +37,7 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outco
 
 SAME_AS_READING = "as in"
 MAX_BUILDS_SEARCHED = 10  # newest first; one request each
-MANUAL_RESTORE_MESSAGE = "Enter the earlier value at Vercel from where you keep it, then build again."
+MANUAL_RESTORE_MESSAGE = "Set the previous value manually in Vercel, then redeploy."
 
 
 class ManualRestoreRequiredError(ProviderError):
@@ -67,35 +67,37 @@ def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     differing_builds = [(build, value) for build, value in build_values if value != current_value]
     if not differing_builds:
         raise ManualRestoreRequiredError(
-            f"The newest {len(build_values)} builds have the same {sanitise_text(name)} as production has now. "
+            f"The last {len(build_values)} builds all use the current value of {sanitise_text(name)}. "
             f"{MANUAL_RESTORE_MESSAGE}"
         )
     source, value = differing_builds[0]
     if not value:
         if value is not None:
             raise ManualRestoreRequiredError(
-                f"Vercel tells no value of {sanitise_text(name)} for {_describe_build(source)}. "
+                f"Vercel returned no value of {sanitise_text(name)} for {_describe_build(source)}. "
                 f"{MANUAL_RESTORE_MESSAGE}"
             )
         raise ManualRestoreRequiredError(
-            f"{sanitise_text(name)} is new: {_describe_build(source)} was built without it, "
-            "so there is no earlier value. "
-            "If it has to go, delete it at Vercel, then build again."
+            f"{sanitise_text(name)} has no previous value because {_describe_build(source)} was built without "
+            "it. To remove the variable, delete it in Vercel, then redeploy."
         )
     changed_note = (
-        f" It was last changed on {variable.changed_at:%Y-%m-%d %H:%M} UTC." if variable and variable.changed_at else ""
+        f" Last changed: {variable.changed_at:%Y-%m-%d %H:%M} UTC." if variable and variable.changed_at else ""
     )
     notes = [
         (
             "ok",
-            f"{sanitise_text(name)} gets the value from before the change, of {_describe_build(source)}.{changed_note}",
+            f"{sanitise_text(name)} will be restored to its previous value, from "
+            f"{_describe_build(source)}.{changed_note}",
         )
     ]
     if older_build := next((build for build, earlier_value in differing_builds if earlier_value != value), None):
         text = (
-            f"{sanitise_text(name)} was changed more than once: {_describe_build(older_build)} had yet another value."
+            f"{sanitise_text(name)} has changed more than once: {_describe_build(older_build)} used a different value."
         )
-        notes.append(("warning", f"{text} To get that one, name this build and propose again."))
+        notes.append(
+            ("warning", f"{text} To restore that value, specify that deployment and propose the rollback again.")
+        )
     return ResolvedParameters({"deployment": source.reference}, notes)
 
 
@@ -104,8 +106,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     name, source = call.parameters["variable"], call.parameters.get("deployment")
     if attempt and (recreated := _find_recreated_variable(access, name, attempt)):
         text = (
-            f"{sanitise_text(name)} was made again with the value of {source}. It is sensitive, "
-            "so Vercel never tells it."
+            f"{sanitise_text(name)} was recreated with the value from {source}. The variable is sensitive, so "
+            "its value cannot be read back."
         )
         return Observation(ObservedState.DESIRED, text, {"variable": recreated.id}, as_of=datetime.now(UTC))
     comparison = _compare_variable(access, call)
@@ -117,16 +119,18 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if comparison.current_value is not None:
         readings["now"] = compute_fingerprint(fingerprint_key, name, comparison.current_value)
     if comparison.current_value == comparison.target_value:
-        text = f"{sanitise_text(name)} has the value that {source} was built with."
+        text = f"{sanitise_text(name)} matches the value in {source}."
         return Observation(ObservedState.DESIRED, text, identity, readings, datetime.now(UTC))
     if comparison.current_value is None:
-        text = f"Production has no {sanitise_text(name)}; {source} was built with one."
+        text = f"{sanitise_text(name)} is not set in production, but was set in {source}."
         return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
     readings[SAME_AS_READING] = _find_live_with_value(access, name, comparison.current_value)
     other_targets = [target for target in variable.targets if target != PRODUCTION] if variable else []
-    shared_note = f" It is shared with {', '.join(other_targets)}, which change with it." if other_targets else ""
-    changed_note = f", changed {variable.changed_at:%Y-%m-%d %H:%M} UTC" if variable and variable.changed_at else ""
-    text = f"{sanitise_text(name)} has another value than {source} was built with{changed_note}.{shared_note}"
+    shared_note = (
+        f" The variable is shared with {', '.join(other_targets)}, which will also change." if other_targets else ""
+    )
+    changed_note = f" (changed {variable.changed_at:%Y-%m-%d %H:%M} UTC)" if variable and variable.changed_at else ""
+    text = f"{sanitise_text(name)} differs from the value in {source}{changed_note}.{shared_note}"
     return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
 
 
@@ -139,7 +143,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         return rejected_outcome(f"{error} Nothing was sent.", needs_operator=True)
     env_path = f"projects/{client.get_project_segment(access)}/env"
     if comparison.variable:
-        path = f"/v9/{env_path}/{quote_path_segment(comparison.variable.id, 'a variable id')}"
+        path = f"/v9/{env_path}/{quote_path_segment(comparison.variable.id, 'a variable ID')}"
         response = API.mutate(
             access, attempt, "PATCH", path, client.get_team_query(access), body={"value": comparison.target_value}
         )
@@ -153,7 +157,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             "comment": _build_comment(attempt),
         }
         response = API.mutate(access, attempt, "POST", f"/v10/{env_path}", client.get_team_query(access), body=body)
-    operation = f"put {sanitise_text(name)} back to its value of {source}"
+    operation = f"restore {sanitise_text(name)} to its value in {source}"
     if not response.ok:
         return outcomes.classify_error(access, response, operation, secret=comparison.target_value)
     return _classify_success_response(response, name, operation, comparison.target_value)
@@ -170,12 +174,16 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
 def list_caveats(call: ActionCall) -> Sequence[str]:
     """List what changing a variable does not affect."""
     return (
-        "Deployments that are built already: they keep the value they were built with until one is built again.",
-        "Variables of one branch only, of other environments and shared ones of the team.",
+        "Existing deployments keep the value they were built with until you redeploy.",
+        "Branch-specific variables, variables in other environments and shared team variables are not affected.",
     )
 
 
 def _build_comment(attempt: AttemptContext) -> str:
+    """Return the comment that marks a variable as created by this step.
+
+    It is stored in Vercel and matched exactly on retry, so do not reword it.
+    """
     return f"Put back by the rollback portal, {attempt.marker}"
 
 
@@ -196,7 +204,7 @@ def _team_requires_sensitive(access: ConnectionConfig) -> bool:
     """Return True if the team's policy allows only sensitive variables to be created."""
     team_id = access.settings.get("team_id", "")
     try:
-        response = API.read(access, f"/v2/teams/{quote_path_segment(team_id, 'a Vercel team id')}") if team_id else None
+        response = API.read(access, f"/v2/teams/{quote_path_segment(team_id, 'a Vercel team ID')}") if team_id else None
         return bool(response and response.ok and dig(response.json(), "sensitiveEnvironmentVariablePolicy") == "on")
     except ProviderError:
         return False  # Vercel then rejects it or makes it sensitive
@@ -211,16 +219,16 @@ def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableCom
     variable = _find_variable(access, name)
     if not source:
         raise ManualRestoreRequiredError(
-            f"No build was found that had the earlier value of {sanitise_text(name)}. {MANUAL_RESTORE_MESSAGE}"
+            f"No build with a previous value of {sanitise_text(name)} was found. {MANUAL_RESTORE_MESSAGE}"
         )
     target_value = _fetch_target_value(access, name, source)
     current_value = variables.fetch_project_values(access, [variable] if variable else []).get(name)
     if variable and current_value is None:
-        raise ProviderError(f"Vercel does not tell the value of {sanitise_text(name)} to this token.")
+        raise ProviderError(f"This token cannot read the value of {sanitise_text(name)}.")
     if not target_value and current_value != target_value:  # a formerly sensitive variable also reads as empty
         raise ManualRestoreRequiredError(
-            f"Vercel tells no value of {sanitise_text(name)} for {source}: it was sensitive then, or empty. "
-            f"{MANUAL_RESTORE_MESSAGE}"
+            f"Vercel returned no value of {sanitise_text(name)} for {source}. The variable was sensitive or "
+            f"empty in that build. {MANUAL_RESTORE_MESSAGE}"
         )
     return VariableComparison(variable, current_value, target_value)
 
@@ -233,11 +241,11 @@ def _find_variable(access: ConnectionConfig, name: str) -> ProjectVariable | Non
     matches = [variable for variable in variables.list_production_variables(access) if variable.name == name]
     if len(matches) > 1:
         raise ProviderError(
-            f"Vercel has {len(matches)} production variables called {sanitise_text(name)}; change them there."
+            f"{len(matches)} production variables are named {sanitise_text(name)}. Update them in Vercel."
         )
     if matches and not matches[0].readable:
         raise ManualRestoreRequiredError(
-            f"{sanitise_text(name)} is sensitive: Vercel never tells its value, so the portal cannot put it back. "
+            f"{sanitise_text(name)} is a sensitive variable, so the portal cannot read or restore its value. "
             f"{MANUAL_RESTORE_MESSAGE}"
         )
     return matches[0] if matches else None
@@ -259,10 +267,10 @@ def _fetch_target_value(access: ConnectionConfig, name: str, source: str) -> str
         values = variables.fetch_deployment_values(access, source)
     except AccessDeniedError as error:
         raise ManualRestoreRequiredError(
-            f"{error} Enter the earlier value of {sanitise_text(name)} at Vercel, then build again."
+            f"{error} Set the previous value of {sanitise_text(name)} manually in Vercel, then redeploy."
         ) from None
     if name not in values:
-        raise ProviderError(f"{source} was built without {sanitise_text(name)}: there is no value to put back.")
+        raise ProviderError(f"Cannot restore {sanitise_text(name)}: {source} was built without it.")
     return values[name]
 
 
@@ -282,14 +290,15 @@ def _classify_success_response(response: Response, name: str, operation: str, se
     failures = dig(body, "failed") or []
     if failures:
         error_text = sanitise_text(dig(failures, 0, "error", "message") or dig(failures, 0, "error", "code"))
-        quote = f" It says: “{error_text}”." if error_text and secret not in error_text else ""
+        quote = f" Error: “{error_text}”." if error_text and secret not in error_text else ""
         return rejected_outcome(f"Vercel could not {operation}.{quote} Nothing was changed.", response=response)
     if dig(variable, "key") != name:
         return ambiguous_outcome(
-            f"Vercel answered {response.status}, but not about {sanitise_text(name)}. {UNKNOWN_EFFECT_MESSAGE}",
+            f"Vercel returned {response.status}, but the response did not include {sanitise_text(name)}. "
+            f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    text = f"Vercel set {sanitise_text(name)}. It counts from the next build on."
+    text = f"Updated {sanitise_text(name)} in Vercel. The change takes effect on the next build."
     return Outcome(
         OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"variable": str(dig(variable, "id") or "")}
     )

@@ -72,12 +72,12 @@ def list_production_variables(access: ConnectionConfig) -> list[ProjectVariable]
         body = response.json() if response.ok else None
         rows = dig(body, "envs")
         if not isinstance(rows, list):
-            raise _build_read_error(access, response, "The list of environment variables")
+            raise _build_read_error(access, response, "The environment variable list")
         project_variables += [variable for row in rows if (variable := _parse_variable(row))]
         cursor = dig(body, "pagination", "next")
         if not cursor:
             return project_variables
-    raise ProviderError("Vercel lists more environment variables than the portal reads.")
+    raise ProviderError("The project has more environment variables than the portal can load.")
 
 
 def fetch_project_values(access: ConnectionConfig, project_variables: Sequence[ProjectVariable]) -> dict[str, str]:
@@ -101,7 +101,7 @@ def fetch_deployment_values(access: ConnectionConfig, deployment: str) -> dict[s
 
     Raises ProviderError, or AccessDeniedError if Vercel does not reveal them.
     """
-    return pull_values(access, quote_path_segment(deployment, "a deployment id"))
+    return pull_values(access, quote_path_segment(deployment, "a deployment ID"))
 
 
 def pull_values(access: ConnectionConfig, source_path: str) -> dict[str, str]:
@@ -109,7 +109,7 @@ def pull_values(access: ConnectionConfig, source_path: str) -> dict[str, str]:
     response = API.read(access, f"/v3/env/pull/{source_path}", client.get_team_query(access))
     body = response.json() if response.ok else None
     if not isinstance(dig(body, "env"), dict):
-        raise _build_read_error(access, response, "The values of the environment variables")
+        raise _build_read_error(access, response, "The environment variable values")
     merged_env = {**(dig(body, "buildEnv") or {}), **dig(body, "env")}
     return {
         str(name): value
@@ -154,16 +154,16 @@ def _build_variable_as_of(
 
 def _fetch_build_time(access: ConnectionConfig, deployment: str) -> datetime | None:
     response = API.read(
-        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment id')}", client.get_team_query(access)
+        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment ID')}", client.get_team_query(access)
     )
     body = response.json() if response.ok else None
     if not isinstance(body, dict):
-        raise API.build_read_error(access, response, f"The deployment {deployment}")
+        raise API.build_read_error(access, response, f"Deployment {deployment}")
     return client.parse_timestamp_ms(dig(body, "createdAt") or dig(body, "created"))
 
 
 def _fetch_value(access: ConnectionConfig, variable: ProjectVariable) -> str | None:
-    path = f"/v1/projects/{client.get_project_segment(access)}/env/{quote_path_segment(variable.id, 'a variable id')}"
+    path = f"/v1/projects/{client.get_project_segment(access)}/env/{quote_path_segment(variable.id, 'a variable ID')}"
     response = API.read(access, path, client.get_team_query(access))
     value = dig(response.json(), "value") if response.ok else None
     return value if isinstance(value, str) else None
@@ -184,8 +184,8 @@ def _parse_variable(row: Any) -> ProjectVariable | None:
 
 def _build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
     if client.get_error_code(response) in REAUTH_ERROR_CODES:
-        text = "Vercel shows them only to a person who has just signed in, never to a token."
-        return AccessDeniedError(f"{subject} could not be read: {text} Look at them on the project's page.")
+        text = "Vercel requires a recent interactive sign-in and does not accept tokens."
+        return AccessDeniedError(f"{subject} could not be read: {text} View the variables in the Vercel dashboard.")
     return API.build_read_error(access, response, subject)
 
 

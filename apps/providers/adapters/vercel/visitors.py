@@ -35,7 +35,7 @@ def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     )
     body = response.json() if response.ok else None
     if not isinstance(dig(body, "data"), dict):
-        raise client.API.build_read_error(access, response, "The visits (Web Analytics has to be on for the project)")
+        raise client.API.build_read_error(access, response, "Visitor data (requires Web Analytics)")
     return evaluate_measurement(
         check,
         call.parameters,
