@@ -21,8 +21,7 @@ IDEMPOTENCY_KEY_PARAMETER = {
     "required": False,
     "schema": {"type": "string", "minLength": 1, "maxLength": 200},
     "description": "Repeating a request with the same key and body returns the original response. "
-    "Returns 422 if the body "
-    "differs, or 409 if the original request is still in progress.",
+    "Returns 422 if the body differs, or 409 if the original request is still in progress.",
 }
 ERROR_RESPONSES = {
     "401": "Missing or invalid token",

@@ -86,7 +86,7 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
         .values("revision__playbook__slug")
     )
     incidents: QuerySet[Any] = Incident.objects.filter(organisation=selection.organisation).alias(
-        noticed=F("declared_at") - F("started_at"), lasted=F("resolved_at") - F("started_at")
+        time_to_detect=F("declared_at") - F("started_at"), time_to_close=F("resolved_at") - F("started_at")
     )
     incidents = (
         incidents.filter(pk=selection.incident)
@@ -108,10 +108,10 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
         _get_approved_rollbacks()
         .filter(organisation=selection.organisation)
         .alias(
-            decided=F("approved_at") - F("incident__declared_at"),
-            went_back=F("finished_at") - F("approved_at"),
-            earlier=Exists(earlier_runs),
-            relapsed=Exists(failed_follow_ups),
+            time_to_decide=F("approved_at") - F("incident__declared_at"),
+            time_to_recover=F("finished_at") - F("approved_at"),
+            has_earlier_run=Exists(earlier_runs),
+            follow_up_failed=Exists(failed_follow_ups),
         )
     )
     date_field = "incident__declared_at"
@@ -127,14 +127,18 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
 SUCCEEDED = Q(state=RollbackState.SUCCEEDED)
 FINISHED = SUCCEEDED | Q(state=RollbackState.FAILED) | Q(state=RollbackState.CANCELLED, first_call_at__isnull=False)
 METRIC_SOURCES: dict[str, MetricSource] = {
-    TIME_TO_DETECTION.name: MetricSource(select_incidents, Q(noticed__gt=MIN_DETECTION_TIME), "noticed"),
-    TIME_TO_DECISION.name: MetricSource(select_runs, Q(earlier=False, decided__gte=ZERO_DURATION), "decided"),
-    TIME_TO_ROLLBACK.name: MetricSource(select_runs, SUCCEEDED & Q(went_back__gte=ZERO_DURATION), "went_back"),
-    TOTAL_DURATION.name: MetricSource(select_incidents, Q(lasted__gte=ZERO_DURATION), "lasted"),
+    TIME_TO_DETECTION.name: MetricSource(select_incidents, Q(time_to_detect__gt=MIN_DETECTION_TIME), "time_to_detect"),
+    TIME_TO_DECISION.name: MetricSource(
+        select_runs, Q(has_earlier_run=False, time_to_decide__gte=ZERO_DURATION), "time_to_decide"
+    ),
+    TIME_TO_ROLLBACK.name: MetricSource(
+        select_runs, SUCCEEDED & Q(time_to_recover__gte=ZERO_DURATION), "time_to_recover"
+    ),
+    TOTAL_DURATION.name: MetricSource(select_incidents, Q(time_to_close__gte=ZERO_DURATION), "time_to_close"),
     FALSE_ALARM_RATE.name: MetricSource(
         select_incidents, Q(alarm__right__isnull=False), match_filter=Q(alarm__right=False)
     ),
-    SUCCESS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=SUCCEEDED & Q(relapsed=False)),
+    SUCCESS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=SUCCEEDED & Q(follow_up_failed=False)),
     LOSS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=Q(lost_data=True)),
     AFFECTED_USERS.name: MetricSource(
         select_incidents, Q(affected_users_percent__isnull=False), "affected_users_percent", output_field=FloatField
@@ -143,9 +147,9 @@ METRIC_SOURCES: dict[str, MetricSource] = {
 
 
 def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[Any, dict[str, MetricStats]]]:
-    """Return grouping → group → measure → what was counted, for each of some GROUPS and for WHOLE.
+    """Return `{grouping: {group: {metric name: stats}}}` for each of `groupings` and for OVERALL.
 
-    Postgres reads each case once, whatever is asked of it; its own percentiles would need a reading for each grouping.
+    Percentiles are computed in Python so that each case is read once. Postgres would need a query per grouping.
     """
     stats: dict[str, dict[Any, dict[str, MetricStats]]] = {
         grouping: defaultdict(dict) for grouping in (OVERALL, *groupings)
@@ -162,9 +166,8 @@ def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[A
         } | {OVERALL: {OVERALL: rows}}
         for grouping, rows_by_group in groups.items():
             for group, group_rows in rows_by_group.items():
-                columns = zip(
-                    sources.items(), zip(*group_rows, strict=True), strict=False
-                )  # group key columns come last
+                # Transpose rows to columns. The group key columns come last, so the outer zip drops them.
+                columns = zip(sources.items(), zip(*group_rows, strict=True), strict=False)
                 stats[grouping][group] |= {name: _compute_stats(source, column) for (name, source), column in columns}
     return stats
 
@@ -192,20 +195,27 @@ def _get_approved_rollbacks() -> QuerySet[Rollback]:
 
 def _filter_by_selection(rows: QuerySet[Any], selection: Selection, date_field: str) -> QuerySet[Any]:
     start, end = selection.bounds
-    rows = filter_by_visibility(rows, selection.sight).filter(**{f"{date_field}__gte": start, f"{date_field}__lt": end})
+    rows = filter_by_visibility(rows, selection.visibility).filter(
+        **{f"{date_field}__gte": start, f"{date_field}__lt": end}
+    )
     rows = rows.filter(service__slug=selection.service) if selection.service else rows
     is_practice = non_production_filter("environment__")
     return rows.filter(is_practice) if selection.practice else rows.exclude(is_practice)
 
 
 def _get_group_expression(selection: Selection, grouping: str, get_rows: Callable[[Selection], QuerySet[Any]]) -> Any:
+    """Return the query expression that groups incident or rollback rows by `grouping`."""
     prefix, playbook_field = (
         ("", "playbook") if get_rows is select_incidents else ("incident__", "revision__playbook__slug")
     )
     month = TruncMonth(f"{prefix}declared_at", tzinfo=selection.zone)
-    return {MONTH: month, SERVICE: F("service__slug"), SEVERITY: F(f"{prefix}severity"), PLAYBOOK: F(playbook_field)}[
-        grouping
-    ]
+    expressions = {
+        MONTH: month,
+        SERVICE: F("service__slug"),
+        SEVERITY: F(f"{prefix}severity"),
+        PLAYBOOK: F(playbook_field),
+    }
+    return expressions[grouping]
 
 
 def _normalise_group(group: Any) -> Any:
@@ -228,6 +238,7 @@ def _build_value_expression(source: MetricSource) -> Case:
 
 
 def _compute_stats(source: MetricSource, outcomes: Iterable[Any]) -> MetricStats:
+    """Aggregate one metric's values. None marks a row that is not a case of this metric."""
     sorted_values = sorted(outcome for outcome in outcomes if outcome is not None)
     if source.match_filter is not None or not sorted_values:
         return MetricStats(len(sorted_values), matching=sum(sorted_values))

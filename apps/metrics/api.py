@@ -28,9 +28,9 @@ class Choice(rest_api.Body):
     """Filters for the metrics. The default period is the last twelve months."""
 
     since: date | None = None
-    until: date | None = Field(None, description="This day is counted too")
+    until: date | None = Field(None, description="End date (inclusive)")
     of: Literal["production", "practice"] = Field(
-        "production", description="What happened there, or as practice elsewhere"
+        "production", description="Production environments, or non-production environments (`practice`)"
     )
     service: str | None = None
     severity: Annotated[str, rest_api.OneOf(Severity, filter=True)] | None = None
@@ -46,9 +46,9 @@ class Grouped(Choice):
 class Cases(Choice):
     """Metric filters with pagination of the cases."""
 
-    after: str | None = Field(None, description="The cursor `next` of the page before.")
-    limit: int = Field(50, ge=1, le=200, description="How many items, 1 to 200.")
-    missing: bool = Field(False, description="Only the cases that miss the target")
+    after: str | None = Field(None, description="The `next` cursor from the previous page.")
+    limit: int = Field(50, ge=1, le=200, description="Page size, from 1 to 200.")
+    missing: bool = Field(False, description="Return only the cases that miss the target")
 
 
 class NewTargets(rest_api.Body):
@@ -62,13 +62,13 @@ class NewTargets(rest_api.Body):
     false: float | None = None
 
 
-@router.get("/figures", response=dict, summary="How quickly you notice, decide and go back, and how often it works")
+@router.get("/figures", response=dict, summary="Get incident and rollback metrics")
 def get_figures(request: Request, filters: Query[Grouped]) -> dict[str, Any]:
     """Durations are in minutes. `value` is the median and `nine_of_ten` is the 90th percentile."""
     return export.as_json(build_report(_parse_selection(request, filters), filters.by), filters.by)
 
 
-@router.get("/figures/{name}/cases", response=dict, summary="The incidents and rollbacks behind a figure")
+@router.get("/figures/{name}/cases", response=dict, summary="List the incidents and rollbacks behind a metric")
 def list_cases(request: Request, name: str, filters: Query[Cases]) -> dict[str, Any]:
     """Newest first."""
     metric = _get_metric_or_404(name)
@@ -83,7 +83,7 @@ def list_cases(request: Request, name: str, filters: Query[Cases]) -> dict[str, 
     )
 
 
-@router.get("/targets", response=dict, summary="What you aim at")
+@router.get("/targets", response=dict, summary="Get metric targets")
 def get_targets(request: Request) -> dict[str, Any]:
     """Values are in minutes or percent. `whose` is `yours` for a custom target and `usual` for the default."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
@@ -93,7 +93,7 @@ def get_targets(request: Request) -> dict[str, Any]:
     }
 
 
-@router.put("/targets", response=dict, summary="Say what you aim at")
+@router.put("/targets", response=dict, summary="Set metric targets")
 def set_own_targets(request: Request, body: NewTargets) -> dict[str, Any]:
     """Metrics are compared with these targets from now on, unless a selected playbook defines its own."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -108,5 +108,5 @@ def _parse_selection(request: Request, filters: Choice) -> Selection:
 
 def _get_metric_or_404(name: str) -> Metric:
     if name not in METRICS_BY_NAME:
-        raise NotFoundError(f"There is no such figure. There are: {', '.join(metric.name for metric in METRICS)}.")
+        raise NotFoundError(f"Metric not found. Available metrics: {', '.join(metric.name for metric in METRICS)}.")
     return METRICS_BY_NAME[name]

@@ -11,5 +11,5 @@ class MetricsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Make the kinds of events known that the record can hold; nothing else is called back."""
+        """Register this app's audit event kinds."""
         from apps.metrics import events  # noqa: F401

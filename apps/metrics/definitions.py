@@ -43,76 +43,77 @@ class Metric:
         if value is None:
             return "–"
         if not self.is_duration:
-            return f"{value:g} %"
+            return f"{value:g}%"
         if 0 < value * 60 < 1:
-            return "under 1 s"
+            return "under 1s"
         return format_span(round(value) * 60 if value >= ROUND_TO_MINUTES_FROM else value * 60)
 
 
 TIME_TO_DETECTION = Metric(
-    "notice",
-    "Time to detection",
-    "From when it began to fail until the incident was declared. Incidents whose beginning nobody named are left out.",
-    "notice_minutes",
-    5,
+    name="notice",
+    title="Time to detect",
+    description="Time from the start of the incident until it was declared. Excludes incidents with no start time.",
+    target_field="notice_minutes",
+    default_target=5,
 )
 TIME_TO_DECISION = Metric(
-    "decide",
-    "Time to decision",
-    "From when the incident was declared until its first rollback was approved.",
-    "decide_minutes",
-    2,
+    name="decide",
+    title="Time to decide",
+    description="Time from declaring the incident until its first rollback was approved.",
+    target_field="decide_minutes",
+    default_target=2,
 )
 TIME_TO_ROLLBACK = Metric(
-    "recover",
-    "Time to rollback",
-    "From when a rollback was approved until it succeeded. Other runs are not counted.",
-    "recover_minutes",
-    5,
+    name="recover",
+    title="Time to recover",
+    description="Time from rollback approval to completion. Only successful rollbacks are counted.",
+    target_field="recover_minutes",
+    default_target=5,
 )
 TOTAL_DURATION = Metric(
-    "close",
-    "Total duration",
-    "From when it began to fail until the incident was resolved.",
-    "close_minutes",
-    15,
+    name="close",
+    title="Time to close",
+    description="Time from the start of the incident until it was resolved.",
+    target_field="close_minutes",
+    default_target=15,
 )
 SUCCESS_RATE = Metric(
-    "success",
-    "Successful rollbacks",
-    "Of all rollbacks that sent something and ended: those that succeeded and passed their follow-up checks.",
-    "success_percent",
-    95,
-    "%",
+    name="success",
+    title="Rollback success rate",
+    description="Percentage of finished rollbacks that succeeded and passed their follow-up checks. "
+    "Excludes rollbacks cancelled before any request was sent.",
+    target_field="success_percent",
+    default_target=95,
+    unit="%",
     higher_is_better=True,
     match_label="succeeded",
 )
 FALSE_ALARM_RATE = Metric(
-    "false",
-    "False alarms",
-    "Of all alarms that signals raised and somebody judged: those without any trouble behind them.",
-    "false_percent",
-    5,
-    "%",
-    match_label="were false",
+    name="false",
+    title="False positive rate",
+    description="Percentage of reviewed automatic alerts that were false positives.",
+    target_field="false_percent",
+    default_target=5,
+    unit="%",
+    match_label="were false positives",
 )
-
 LOSS_RATE = Metric(
-    "loss",
-    "Rollbacks with losses",
-    "Of all rollbacks that sent something and ended: those in which a step that loses data ran, or may have run.",
-    "loss_percent",
-    0,
-    "%",
-    match_label="lost something",
+    name="loss",
+    title="Rollbacks with data loss",
+    description="Percentage of finished rollbacks in which a step with data loss ran or may have run. "
+    "Excludes rollbacks cancelled before any request was sent.",
+    target_field="loss_percent",
+    default_target=0,
+    unit="%",
+    match_label="involved data loss",
 )
 AFFECTED_USERS = Metric(
-    "affected",
-    "Affected users",
-    "The share of users that somebody named for an incident. Incidents without one are left out.",
-    "affected_percent",
-    10,
-    "%",
+    name="affected",
+    title="Affected users",
+    description="Reported percentage of users affected per incident. Excludes incidents with no reported value.",
+    target_field="affected_percent",
+    default_target=10,
+    unit="%",
 )
 
 METRICS = (

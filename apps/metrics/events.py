@@ -2,4 +2,4 @@
 
 from apps.timeline.event_kinds import register_event_kind
 
-TARGETS_SET = register_event_kind("targets.changed", "{actor} changed the targets: {what}")
+TARGETS_SET = register_event_kind("targets.changed", "{actor} updated the metric targets: {what}")

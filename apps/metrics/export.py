@@ -44,17 +44,20 @@ def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
     """Convert a row from `aggregation.select_cases` for display and the API."""
     run = row if isinstance(row, Rollback) else None
     url = reverse("rollbacks:detail", args=[run.pk]) if run else row.get_absolute_url()
-    incident = run.incident if run else row
-    if not metric.is_ratio and not metric.is_duration:
-        return MetricCase(
-            row.pk, incident, run, None, metric.format_value(row.took), metric.meets_target(row.took, target.value), url
-        )
+    minutes = None
     if metric.is_ratio:
-        label = run.get_state_display() if run else "A false alarm" if row.good else "Rightly"
-        return MetricCase(row.pk, incident, run, None, label, row.good is metric.higher_is_better, url)
-    minutes = round(row.took.total_seconds() / 60, 2)
+        # `row.good` means that the row matches the ratio's condition, which for some metrics is a bad outcome.
+        alert_label = "False positive" if row.good else "True positive"
+        label = run.get_state_display() if run else alert_label
+        meets_target = row.good is metric.higher_is_better
+    elif metric.is_duration:
+        minutes = round(row.took.total_seconds() / 60, 2)
+        label, meets_target = metric.format_value(minutes), metric.meets_target(minutes, target.value)
+    else:  # `row.took` is a percentage
+        label, meets_target = metric.format_value(row.took), metric.meets_target(row.took, target.value)
+    incident = run.incident if run else row
     return MetricCase(
-        row.pk, incident, run, minutes, metric.format_value(minutes), metric.meets_target(minutes, target.value), url
+        pk=row.pk, incident=incident, rollback=run, value=minutes, label=label, meets_target=meets_target, url=url
     )
 
 

@@ -17,18 +17,18 @@ from apps.metrics.metric_targets import MetricTarget
 from apps.metrics.selection import PRACTICE, PRODUCTION, Selection, build_selection
 from apps.timeline.exceptions import InvalidInputError
 
-ENVIRONMENT_KIND_CHOICES = [(PRODUCTION, "In production"), (PRACTICE, "Practice elsewhere")]
+ENVIRONMENT_KIND_CHOICES = [(PRODUCTION, "Production"), (PRACTICE, "Non-production")]
 
 
 class MetricFilterForm(forms.Form):
     """The period and filters. Unknown values are ignored; an invalid period, service or playbook shows an error."""
 
     since = forms.DateField(label="From", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    until = forms.DateField(label="Until", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    of = forms.ChoiceField(label="What happened", required=False, choices=ENVIRONMENT_KIND_CHOICES)
-    service = PickerField(label="Service", required=False, empty="Any service", by_value=True)
-    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "Any severity"), *Severity.choices])
-    playbook = PickerField(label="Playbook", required=False, empty="Any playbook", by_value=True)
+    until = forms.DateField(label="To", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
+    of = forms.ChoiceField(label="Environment", required=False, choices=ENVIRONMENT_KIND_CHOICES)
+    service = PickerField(label="Service", required=False, empty="All services", by_value=True)
+    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All severities"), *Severity.choices])
+    playbook = PickerField(label="Playbook", required=False, empty="All playbooks", by_value=True)
 
     def __init__(self, data: Mapping[str, Any], *, person: Person) -> None:
         super().__init__(data)
@@ -60,7 +60,7 @@ class TargetsForm(forms.Form):
         custom_targets = {name: target.value for name, target in current_targets.items() if target.source == "yours"}
         super().__init__(data, initial=custom_targets)
         for metric in METRICS:
-            unit = "minutes" if metric.is_duration else "percent"
+            unit = "minutes" if metric.is_duration else "%"
             self.fields[metric.name] = forms.FloatField(
-                label=f"{metric.title}, in {unit}", required=False, help_text=f"Usually {metric.default_target:g}."
+                label=f"{metric.title} ({unit})", required=False, help_text=f"Default: {metric.default_target:g}."
             )

@@ -94,9 +94,12 @@ def _validate_target(metric: Metric, value: float | None) -> float | None:
     maximum = MAX_TARGET_MINUTES if metric.is_duration else 100
     if value is not None and not (math.isfinite(value) and 0 < value <= maximum):
         unit = "minutes" if metric.is_duration else "percent"
-        raise InvalidInputError(f"{metric.title}: give a number above 0 and up to {maximum} {unit}.", field=metric.name)
+        raise InvalidInputError(
+            f"{metric.title} must be greater than 0 and at most {maximum} {unit}.", field=metric.name
+        )
     return value
 
 
 def _describe_target(metric: Metric, targets: Mapping[str, MetricTarget]) -> str:
-    return f"{metric.title.lower()} {targets[metric.name].value:g} {metric.unit}"
+    suffix = "m" if metric.is_duration else "%"
+    return f"{metric.title.lower()} {targets[metric.name].value:g}{suffix}"

@@ -65,23 +65,20 @@ class MetricResult:
         """A one-sentence summary of the cases."""
         case_count = self.stats.cases
         if not case_count:
-            return "Nothing to count yet."
+            return "No data yet."
         if self.p90 is None:
             return f"{self.stats.matching} of {case_count} {self.metric.match_label}."
         if not self.metric.is_duration and case_count == 1:
-            return f"The only incident affected {self.value_label} of users."
+            return f"One incident, which affected {self.value_label} of users."
         if not self.metric.is_duration:
-            return (
-                f"Half of the incidents affected at most {self.value_label} of users, "
-                f"nine of ten at most {self.p90_label}."
-            )
+            return f"The median incident affected {self.value_label} of users (p90: {self.p90_label})."
         if case_count == 1:
-            return f"The only case took {self.value_label}."
+            return f"One case, which took {self.value_label}."
         if self.state == MISSED:
-            return f"Half of the cases took longer than {self.value_label}."
+            return f"The median of {self.value_label} misses the target."
         if self.state == NEAR:
-            return f"Half took at most {self.value_label}, but one in ten longer than {self.p90_label}."
-        return f"Nine of ten took at most {self.p90_label}."
+            return f"The median of {self.value_label} meets the target, but the p90 of {self.p90_label} does not."
+        return f"90% of cases took {self.p90_label} or less."
 
 
 @dataclass(frozen=True)
@@ -130,7 +127,7 @@ class Report:
     @property
     def verdict(self) -> str:
         """A summary of which metrics meet their targets."""
-        state_labels = {MET: "Good", NEAR: "Mostly good", MISSED: "Not good yet"}
+        state_labels = {MET: "On target", NEAR: "Mostly on target", MISSED: "Off target"}
         titles = {
             state: [result.metric.title.lower() for result in self.overall if result.state == state]
             for state in state_labels
@@ -160,19 +157,16 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
     playbook_slug = run.revision.playbook.slug if run else ""
     selection = Selection(incident.organisation, FULL_VISIBILITY, day, day, incident=incident.pk)
-    return _build_row(
-        "",
-        "",
-        aggregate_metrics(selection)[OVERALL][OVERALL],
-        get_effective_targets(incident.organisation, playbook_slug),
-    ).metrics
+    stats = aggregate_metrics(selection)[OVERALL][OVERALL]
+    targets = get_effective_targets(incident.organisation, playbook_slug)
+    return _build_row(group=OVERALL, label="", stats=stats, targets=targets).metrics
 
 
 def _build_rows(
     stats_by_group: Mapping[Any, Mapping[str, MetricStats]], targets: Mapping[str, MetricTarget]
 ) -> list[ReportRow]:
     return [
-        _build_row(group, str(group) or "without a rollback", stats_by_group[group], targets)
+        _build_row(group, str(group) or "No rollback", stats_by_group[group], targets)
         for group in sorted(stats_by_group)
     ]
 

@@ -30,7 +30,7 @@ class Selection:
     """
 
     organisation: Organisation
-    sight: Visibility
+    visibility: Visibility
     since: date
     until: date
     practice: bool = False
@@ -78,9 +78,12 @@ def resolve_period(since: date | None, until: date | None, today: date) -> tuple
     until = until or today
     since = since or months_before(min(until, MAX_DATE), DEFAULT_MONTHS - 1)
     if not MIN_DATE <= since <= until <= MAX_DATE:
-        raise InvalidInputError("The period must begin before it ends, and not before the year 2000.", field="since")
+        raise InvalidInputError(
+            "Invalid period: the start date must be on or before the end date, and both must be between 2000 and 2100.",
+            field="since",
+        )
     if months_before(until, MAX_MONTHS) > since:
-        raise InvalidInputError(f"At most {MAX_MONTHS // 12} years are counted at once.", field="since")
+        raise InvalidInputError(f"The period can be at most {MAX_MONTHS // 12} years.", field="since")
     return since, until
 
 

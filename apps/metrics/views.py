@@ -49,7 +49,7 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     metric = METRICS_BY_NAME.get(name)
     if metric is None:
-        raise NotFoundError("There is no such figure.")
+        raise NotFoundError("Metric not found.")
     form = MetricFilterForm(request.GET, person=request.person)
     selection = form.get_selection()
     target = metric_targets.get_effective_targets(request.organisation, selection.playbook)[name]
@@ -84,7 +84,7 @@ def edit_targets(request: Request) -> HttpResponse:
         except InvalidInputError as error:
             form.add_error(str(error.extra.get("field", "")) or None, error.message)
         else:
-            messages.success(request, "The figures stand beside these targets now.")
+            messages.success(request, "Targets saved.")
             return redirect("figures:figures")
     return render(request, "figures/targets.html", {"form": form}, status=422 if form.errors else 200)
 

@@ -1,15 +1,15 @@
 name: Rollback Portal
-description: Ask a Rollback Portal whether a version may go out, or tell it what went out.
+description: Check the Rollback Portal deploy gate or register a deployment.
 
 inputs:
   do:
-    description: "gate: fail unless the version may go out. register: tell what went out."
+    description: "gate: fail if the deploy gate blocks the version. register: record the deployment."
     required: true
   url:
-    description: The address of your portal.
+    description: The base URL of your portal.
     required: true
   token:
-    description: A token of the portal, from a secret. `gate` needs the scope read, `register` the scope write.
+    description: An API token, stored as a secret. `gate` requires the read scope and `register` the write scope.
     required: true
   version:
     description: The name of the release. Defaults to the tag if there is one, else the commit SHA. Do not use a branch name.
@@ -18,13 +18,13 @@ inputs:
     description: The commit that is deployed. Set it if that is not `github.sha`, as with `workflow_run` or a checkout of another ref.
     default: ""
   service:
-    description: The service's slug, where the portal has more than one.
+    description: The service slug. Required if the portal has more than one service.
     default: ""
   environment:
-    description: The environment's name, where the service has more than one in production.
+    description: The environment name. Required if the service has more than one production environment.
     default: ""
   reference:
-    description: The host's own id of the deployment, by which it can be put back. `register` needs it.
+    description: The hosting provider's deployment ID, used for rollbacks. Required for `register`.
     default: ""
 
 runs:
@@ -55,5 +55,5 @@ runs:
           gate) python3 "$client" gate "${where[@]}" --commit "$COMMIT" -- "$VERSION" ;;
           register)
             python3 "$client" register "${where[@]}" --reference "$REFERENCE" --commit "$COMMIT" --author "$AUTHOR" -- "$VERSION" ;;
-          *) echo "do: give gate or register, not $DO."; exit 2 ;;
+          *) echo "Invalid do input $DO: expected gate or register."; exit 2 ;;
         esac

@@ -30,7 +30,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          volumeMounts: &places
+          volumeMounts: &mounts
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
       containers:
@@ -38,7 +38,7 @@ spec:
           image: rollback-portal
           envFrom: *settings
           securityContext: *unprivileged
-          volumeMounts: *places
+          volumeMounts: *mounts
       volumes:
         - name: data
           persistentVolumeClaim: {claimName: rollback-portal}

@@ -24,12 +24,12 @@ spec:
           env:
             - {name: WORKER_BEAT_FILE, value: /tmp/worker-beat}
           resources: {requests: {cpu: 100m, memory: 300Mi}}
-          readinessProbe: &beats
+          readinessProbe: &heartbeat
             # The worker touches the file after writing each heartbeat to Postgres.
             exec: {command: [sh, -c, "find /tmp/worker-beat -mmin -1 | grep -q ."]}
             periodSeconds: 10
           livenessProbe:
-            <<: *beats
+            <<: *heartbeat
             periodSeconds: 60
             failureThreshold: 10  # tolerate a Postgres outage: restarting the worker would not fix it
 ---

@@ -24,7 +24,7 @@ MAY, JUNE = datetime(2026, 5, 12, 8, tzinfo=UTC), datetime(2026, 6, 3, 8, tzinfo
 
 def build_filter(past, **filters):
     return Selection(
-        past.organisation, filters.pop("sight", FULL_VISIBILITY), date(2026, 5, 1), date(2026, 6, 30), **filters
+        past.organisation, filters.pop("visibility", FULL_VISIBILITY), date(2026, 5, 1), date(2026, 6, 30), **filters
     )
 
 
@@ -147,9 +147,9 @@ def test_report_can_be_filtered_and_grouped(history):
 
 def test_report_excludes_services_hidden_from_viewer(history):
     history.rollback(history.incident(MAY))
-    assert build_report(build_filter(history, sight=Visibility())).is_empty
+    assert build_report(build_filter(history, visibility=Visibility())).is_empty
     visibility = Visibility(services=frozenset({history.environment.service_id}))
-    assert not build_report(build_filter(history, sight=visibility)).is_empty
+    assert not build_report(build_filter(history, visibility=visibility)).is_empty
 
 
 def test_months_use_organisation_time_zone(history):

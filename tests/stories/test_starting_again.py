@@ -30,7 +30,7 @@ def list_pids(demo: Demo) -> list[int]:
 def test_demo_survives_kill_and_directory_move_and_stops_cleanly(demo: Demo) -> None:
     data_dir, port = str(demo.data), str(demo.port)
     assert f"http://localhost:{port}" in demo.output_path.read_text()
-    eventually(lambda: "Ctrl-C stops it" in demo.output_path.read_text(), description="the last line of a start")
+    eventually(lambda: "Press Ctrl-C to stop" in demo.output_path.read_text(), description="the last line of a start")
     second_start = run_command(demo, "demo", "--data-dir", data_dir, "--port", port)
     assert second_start.returncode == 1
     assert f"is in use by bin/demo (process {demo.process.pid})" in second_start.stderr

@@ -22,19 +22,19 @@ class Period(rest_api.Body):
     """Dates in the organisation's time zone. The default is the last twelve months."""
 
     since: date | None = None
-    until: date | None = Field(None, description="This day is counted too")
+    until: date | None = Field(None, description="End date (inclusive)")
 
 
 class Changes(rest_api.Listing):
     """A period, with pagination of its changes."""
 
     since: date | None = None
-    until: date | None = Field(None, description="This day is counted too")
+    until: date | None = Field(None, description="End date (inclusive)")
 
 
-@router.get("/changes", response=dict, summary="Each change with who proposed, approved, published and ruled")
+@router.get("/changes", response=dict, summary="Get the segregation of duties report")
 def list_changes(request: Request, listing: Query[Changes]) -> dict[str, Any]:
-    """The rollbacks started in a period, newest first. `remarks` flags where one person performed two duties."""
+    """Lists the rollbacks started in a period, newest first. `remarks` flags where one user performed two duties."""
     entries.may_read_audit_log(request).raise_if_denied()
     rollbacks = report.select_rollbacks(build_selection(request.organisation, FULL_VISIBILITY, listing.model_dump()))
     page_rows, cursor = rest_api.get_keyset_page(request, rollbacks, order="-approved_at")
@@ -44,7 +44,7 @@ def list_changes(request: Request, listing: Query[Changes]) -> dict[str, Any]:
     }
 
 
-@router.post("/changes/bundle", summary="Record, plans, votes and logs of a period in one file")
+@router.post("/changes/bundle", summary="Export an audit bundle")
 def create_bundle(request: Request, body: Period) -> HttpResponse:
     """Returns a zip archive for auditors, covering at most a year. The download is written to the audit log."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)

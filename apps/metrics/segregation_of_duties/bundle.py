@@ -27,22 +27,22 @@ from apps.timeline.exceptions import InvalidInputError
 MAX_PERIOD = timedelta(days=366)
 README_TEMPLATE = """{organisation}: changes from {since} to {until}
 
-changes.csv, changes.json    each rollback that was started: who proposed it, who approved, who had published the
-                             playbook, and who had last changed the rule that decided
-changes/RB-…/plan.json       the exact plan that people approved; its SHA-256 is the plan_hash of the change, unless
-                             somebody was erased from it since
-changes/RB-…/votes.json      every approval request about the change, with each vote
-changes/RB-…/log.txt         what was sent and answered, without secrets
-record.jsonl                 every event of the period, with its hashes: bin/verify-record record.jsonl --anchors …
-access-reviews.json          who had which access, each time that somebody confirmed it
-SHA256SUMS                   the files above: sha256sum --check SHA256SUMS
+changes.csv, changes.json    each started rollback, with its proposer, approvers, playbook publisher and the last
+                             editor of the approval rule
+changes/RB-…/plan.json       the exact approved plan; its SHA-256 matches the change's plan_hash unless a user's
+                             personal data was later erased from it
+changes/RB-…/votes.json      all approval requests for the change, with their decisions
+changes/RB-…/log.txt         requests and responses, with secrets redacted
+record.jsonl                 audit log for the period; verify with: bin/verify-record record.jsonl --anchors …
+access-reviews.json          confirmed access reviews, with each user's access at the time
+SHA256SUMS                   checksums of the files above; verify with: sha256sum --check SHA256SUMS
 """
 
 
 def build_response(selection: Selection) -> HttpResponse:
     """Return a period's bundle as a download. Raises `InvalidInputError` if the period exceeds a year."""
     if selection.until - selection.since >= MAX_PERIOD:
-        raise InvalidInputError("A bundle holds a year at most. Choose a shorter period.", field="since")
+        raise InvalidInputError("An audit bundle can cover at most one year. Choose a shorter period.", field="since")
     return build_zip_response(get_filename(selection), _iter_files(selection))
 
 
@@ -90,14 +90,8 @@ def iter_rollback_files(rollback: Rollback) -> Iterator[tuple[str, Iterable[byte
     """Yield the plan, votes and log files of one rollback."""
     folder = f"changes/{rollback.reference}"
     yield f"{folder}/plan.json", [bytes(rollback.plan.canonical)]
-    yield (
-        f"{folder}/votes.json",
-        [
-            to_json_bytes(
-                [serialize_approval_request(approval_request) for approval_request in _list_approval_requests(rollback)]
-            )
-        ],
-    )
+    approval_requests = [serialize_approval_request(request) for request in _list_approval_requests(rollback)]
+    yield f"{folder}/votes.json", [to_json_bytes(approval_requests)]
     yield f"{folder}/log.txt", _iter_log_lines(rollback)
 
 

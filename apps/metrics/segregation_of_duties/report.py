@@ -17,7 +17,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.entries import format_timestamp
 from apps.timeline.models import Event
 
-BUILT_IN_AUTHOR = "The product"
+BUILT_IN_AUTHOR = "Rollback Portal"
 CSV_COLUMNS = (
     *("change", "started_at", "environment", "proposed_by", "approved_by", "playbook", "published_by", "rule"),
     *("rule_changed_by", "rule_changed_at", "plan_hash", "state", "remarks"),
@@ -71,20 +71,25 @@ class Change:
         rule_editor_id = self.rule_change.actor_id if self.rule_change else None
         remarks = []
         if self.rollback.question.break_glass_id is not None:
-            remarks.append(f"{self.rollback.requester.name} acted alone under break-glass")
+            remarks.append(f"{self.rollback.requester.name} bypassed approval using break-glass")
         elif not self.votes:
-            remarks.append("Nobody had to approve")
+            remarks.append("No approval was required")
         if publisher_id is not None and publisher_id == requester_id:
-            remarks.append(f"{self.rollback.requester.name} proposed it and had published the playbook")
+            remarks.append(f"{self.rollback.requester.name} both published the playbook and proposed the rollback")
         if publisher_id in approver_names:
-            remarks.append(f"{approver_names[publisher_id]} approved and had published the playbook")
+            remarks.append(f"{approver_names[publisher_id]} both published the playbook and approved the rollback")
         if rule_editor_id is not None and rule_editor_id == requester_id:
-            remarks.append(f"{self.rollback.requester.name} proposed it and had last changed the rule")
+            remarks.append(
+                f"{self.rollback.requester.name} both last edited the approval rule and proposed the rollback"
+            )
         if rule_editor_id in approver_names:
-            remarks.append(f"{approver_names[rule_editor_id]} approved and had last changed the rule")
+            remarks.append(
+                f"{approver_names[rule_editor_id]} both last edited the approval rule and approved the rollback"
+            )
         for event in self.recent_rule_edits:
             remarks.append(
-                f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{event.details['name']}” the day before"
+                f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{event.details['name']}” less "
+                "than 24 hours before the proposal"
             )
         return remarks
 
@@ -152,6 +157,7 @@ def _get_approving_votes(request_ids: Iterable[Any]) -> Mapping[Any, Sequence[Vo
 
 
 def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequence[Event]) -> Change:
+    """Build a `Change` with the rule edits that preceded the rollback's approval request."""
     rule_name, requested_at = str(rollback.question.rule.get("name", "")), rollback.question.asked_at
     earlier_events = [event for event in rule_events if event.occurred_at <= requested_at]
     same_rule_events = [event for event in earlier_events if event.details.get("name") == rule_name]

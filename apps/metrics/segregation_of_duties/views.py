@@ -23,7 +23,7 @@ class PeriodForm(forms.Form):
     """The start and end dates. The default is the last twelve months."""
 
     since = forms.DateField(label="From", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    until = forms.DateField(label="Until", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
+    until = forms.DateField(label="To", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
 
 
 @require_GET
@@ -60,5 +60,5 @@ def create_bundle(request: Request) -> HttpResponse:
 def _parse_selection(request: Request, params: Mapping[str, Any]) -> Selection:
     form = PeriodForm(params)
     if not form.is_valid():
-        raise InvalidInputError("Give both days like 2026-10-01. Nothing was written.", field="since")
+        raise InvalidInputError("Enter both dates in YYYY-MM-DD format. No export was created.", field="since")
     return build_selection(request.organisation, FULL_VISIBILITY, form.cleaned_data)

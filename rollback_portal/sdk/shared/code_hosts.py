@@ -112,7 +112,7 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         undo="Force-reset the branch to the head of the backup branch.",
         usual_seconds=3,
         gives_up_seconds=60,
-        lost="The commits of the branch after the chosen one; only the kept branch still has them.",
+        lost="Commits after the chosen commit are removed from the branch and remain only on the backup branch.",
         interruptible=False,
         changes_release=True,
         roles=(CODE_ROLE,),
