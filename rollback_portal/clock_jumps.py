@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from django.db.models import Max
 
 from apps.checks.models import Probe, ProbeRound
-from apps.communications.models import LivingNotice, Notice
+from apps.communications.models import LiveMessage, Notification
 from apps.deployments.models import Environment
 from apps.detection.models import Watch
 from apps.rollbacks.models import Rollback, RowCount, Worker
@@ -30,7 +30,7 @@ class ClockMonitor:
 
     def check(self) -> None:
         """Reschedule work if the clock has jumped backwards. Idempotent and safe to run concurrently."""
-        last_heartbeat_at = Worker.objects.aggregate(at=Max("beat_at"))["at"]
+        last_heartbeat_at = Worker.objects.aggregate(at=Max("heartbeat_at"))["at"]
         now = database_now()
         latest = max(filter(None, (now, last_heartbeat_at, self.last_seen_at)))
         if latest - now > JUMP_THRESHOLD:
@@ -48,12 +48,12 @@ def reschedule_after_jump(now: datetime) -> None:
     """Make future-dated polls due now and delete measurements whose age is no longer known."""
     cutoff = now + JUMP_THRESHOLD
     Rollback.objects.active().filter(wake_at__gt=cutoff).update(wake_at=now)
-    Notice.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
-    LivingNotice.objects.filter(look_at__gt=cutoff).update(look_at=now)
-    Environment.objects.filter(look_at__gt=cutoff).update(look_at=None)
-    Environment.objects.filter(targets_at__gt=cutoff).update(targets_at=None)
-    Watch.objects.filter(look_at__gt=cutoff).update(look_at=now)
+    Notification.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
+    LiveMessage.objects.filter(next_check_at__gt=cutoff).update(next_check_at=now)
+    Environment.objects.filter(next_poll_at__gt=cutoff).update(next_poll_at=None)
+    Environment.objects.filter(next_targets_poll_at__gt=cutoff).update(next_targets_poll_at=None)
+    Watch.objects.filter(next_check_at__gt=cutoff).update(next_check_at=now)
     ProbeRound.objects.filter(at__gt=cutoff).delete()
     Probe.objects.filter(next_at__gt=cutoff).update(next_at=now)
     RowCount.objects.filter(counted_at__gt=cutoff).delete()
-    Worker.objects.filter(beat_at__gt=cutoff).delete()  # last, so other workers still detect the jump until here
+    Worker.objects.filter(heartbeat_at__gt=cutoff).delete()  # last, so other workers still detect the jump until here

@@ -66,7 +66,7 @@ def _serialize_approval_request(approval_request: Any) -> dict[str, Any]:
 
 def _serialize_acknowledgement(acknowledgement: Any) -> dict[str, Any]:
     url = f"{reverse('approvals:questions')}#debts"
-    return {"title": f"Acknowledge: {acknowledgement.question.title}", "url": url, "due_at": None}
+    return {"title": f"Acknowledge: {acknowledgement.approval_request.title}", "url": url, "due_at": None}
 
 
 def _serialize_invitation(invitee: Person) -> dict[str, Any]:

@@ -23,10 +23,10 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.checks.models import Probe
 from apps.checks.probe_interval import measure_intervals
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
@@ -84,11 +84,11 @@ def _collect_database_metrics() -> Iterator[Metric]:
     runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
     waiting_since = Coalesce("approved_at", "proposed_at")  # exclude the time spent awaiting approval
     yield from _collect_backlog_gauges("portal_rollbacks", "Unfinished rollbacks", runs, "state", waiting_since, now)
-    open_requests = Question.objects.filter(state="open")
+    open_requests = ApprovalRequest.objects.filter(state="open")
     yield from _collect_backlog_gauges(
-        "portal_approval_requests", "Open approval requests", open_requests, "kind", "asked_at", now
+        "portal_approval_requests", "Open approval requests", open_requests, "kind", "requested_at", now
     )
-    notices = Notice.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
+    notices = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
     yield from _collect_backlog_gauges(
         "portal_messages", "Notifications due for delivery", notices, "state", "next_attempt_at", now
     )

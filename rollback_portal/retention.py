@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
 from django.db.models import QuerySet
 
-from apps.accounts.models import IdempotentAnswer
+from apps.accounts.models import IdempotentResponse
 from apps.providers.models import Delivery, Receipt
 from apps.rollbacks.models import LogLine, RowCount
 from apps.timeline.clock import database_now
@@ -91,11 +91,11 @@ def _delete_attempt_counters(before: datetime) -> int:
 
 
 def _delete_webhook_bodies(before: datetime) -> int:
-    return _delete_batch(Receipt.objects.filter(kept_at__lt=before))
+    return _delete_batch(Receipt.objects.filter(received_at__lt=before))
 
 
 def _delete_deliveries(before: datetime) -> int:
-    return _delete_batch(Delivery.objects.filter(taken_at__lt=before))
+    return _delete_batch(Delivery.objects.filter(processed_at__lt=before))
 
 
 def _delete_probe_rounds(before: datetime) -> int:
@@ -113,7 +113,7 @@ def _delete_log_lines(before: datetime) -> int:
 
 
 def _delete_idempotent_responses(before: datetime) -> int:
-    return _delete_batch(IdempotentAnswer.objects.filter(created_at__lt=before))
+    return _delete_batch(IdempotentResponse.objects.filter(created_at__lt=before))
 
 
 def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]

@@ -10,7 +10,7 @@ from django.contrib.auth.models import Group
 from django.db import connection
 from guardian.models import GroupObjectPermission
 
-from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding
+from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER, SCOPED_PERMISSIONS
 from apps.accounts.permissions import ORGANISATION_LABEL, clear_permission_cache, get_permissions
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
@@ -41,7 +41,7 @@ def create_standard_roles(organisation: Organisation) -> list[Role]:
             slug=standard_role.slug,
             name=standard_role.name,
             duties=standard_role.duties,
-            rights=sorted(standard_role.permissions),
+            permission_codes=sorted(standard_role.permissions),
             group=group,
         )
         for standard_role, group in zip(STANDARD_ROLES, groups, strict=True)
@@ -69,7 +69,8 @@ def sync_permissions(roles: Iterable[Role]) -> None:
             (SERVICE_LABEL, grant.service_id) if grant.service_id else (ENVIRONMENT_LABEL, grant.environment_id)
         )
         desired[grant.role.group_id] |= {
-            (model_label, str(object_id), codename) for codename in SCOPED_PERMISSIONS.intersection(grant.rights)
+            (model_label, str(object_id), codename)
+            for codename in SCOPED_PERMISSIONS.intersection(grant.permission_codes)
         }
     stale_ids, existing = [], set()
     for row in GroupObjectPermission.objects.filter(group__in=desired).select_related("permission__content_type"):
@@ -102,7 +103,7 @@ def remove_from_role_group(person: Person, role: Role) -> None:
 
 
 def _get_organisation_permissions(role: Role) -> set[ObjectPermission]:
-    return {(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.rights}
+    return {(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.permission_codes}
 
 
 def _to_object_permission(row: Any) -> ObjectPermission:
@@ -123,7 +124,7 @@ def _insert_permissions(group_permissions: list[tuple[Any, ObjectPermission]]) -
 
 def get_role_permissions(role: Role) -> set[str]:
     """Return every permission that `role` gives, in any scope."""
-    return set(role.rights).union(*(grant.rights for grant in role.grants.all()))
+    return set(role.permission_codes).union(*(grant.permission_codes for grant in role.grants.all()))
 
 
 def reject_self_escalation(
@@ -135,10 +136,10 @@ def reject_self_escalation(
     """
     if not isinstance(by, Person) or not set(gained_permissions) - get_permissions(by):
         return
-    if not self_assigning and not RoleHolding.objects.filter(role=role, person=by).exists():
+    if not self_assigning and not RoleAssignment.objects.filter(role=role, person=by).exists():
         return
     other_admins = Person.objects.filter(
-        organisation_id=by.organisation_id, active=True, roles__rights__contains=[ADMINISTER]
+        organisation_id=by.organisation_id, active=True, roles__permission_codes__contains=[ADMINISTER]
     ).exclude(pk=by.pk)
     if names := sorted(set(other_admins.values_list("name", flat=True)[:20])):
         raise ForbiddenError(

@@ -26,7 +26,7 @@ from apps.accounts.events import (
     ROLE_REVOKED,
 )
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
-from apps.accounts.models import Membership, Organisation, Person, Role, RoleHolding, User
+from apps.accounts.models import Membership, Organisation, Person, Role, RoleAssignment, User
 from apps.accounts.parsing import ParseError
 from apps.accounts.parsing.phones import parse_phone
 from apps.accounts.permission_codes import ADMINISTER
@@ -135,7 +135,7 @@ def assign_role(person: Person, role: Role, *, by: Person | System, source: str 
     may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != role.organisation_id:
         raise InvalidInputError("role: not found.", code="unknown_reference", field="role")
-    assignment = RoleHolding.objects.filter(person=person, role=role)
+    assignment = RoleAssignment.objects.filter(person=person, role=role)
     if person.pk == by.pk and not assignment.exists():
         reject_self_escalation(by, role, get_role_permissions(role), self_assigning=True)
     if not assignment.exists():
@@ -154,10 +154,10 @@ def revoke_role(person: Person, role: Role, *, by: Actor, source: str | None = N
     """
     person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
-    assignment = RoleHolding.objects.filter(person=person, role=role)
+    assignment = RoleAssignment.objects.filter(person=person, role=role)
     if source is not None and not assignment.filter(source=source).exists():
         return person
-    if ADMINISTER in role.rights:
+    if ADMINISTER in role.permission_codes:
         _require_other_administrator(person, role)
     deleted_count, _ = assignment.delete()
     if deleted_count:
@@ -287,7 +287,7 @@ def apply_approved_roles(by: Person, arguments: Mapping[str, Any]) -> None:
     person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
     may(by, ADMINISTER, person).raise_if_denied()
     for role in Role.objects.filter(pk__in=arguments["roles"], organisation_id=by.organisation_id).order_by("slug"):
-        if not RoleHolding.objects.filter(person=person, role=role).exists():
+        if not RoleAssignment.objects.filter(person=person, role=role).exists():
             _create_assignment(person, role, by)
 
 
@@ -309,7 +309,7 @@ def _reinvite(person: Person, by: Person) -> Person:
 
 
 def _create_assignment(person: Person, role: Role, by: Actor, source: str = "") -> None:
-    RoleHolding.objects.create(organisation_id=person.organisation_id, person=person, role=role, source=source)
+    RoleAssignment.objects.create(organisation_id=person.organisation_id, person=person, role=role, source=source)
     grants.add_to_role_group(person, role)
     clear_permission_cache(person)
     record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
@@ -336,8 +336,8 @@ def _clean_phone(raw_phone: str) -> str:
 
 def _require_other_administrator(person: Person, role: Role | None) -> None:
     """Raise ApplicationError if no administrator would remain. `role=None` means that the person loses all roles."""
-    admin_assignments = RoleHolding.objects.filter(
-        organisation_id=person.organisation_id, role__rights__contains=[ADMINISTER], person__active=True
+    admin_assignments = RoleAssignment.objects.filter(
+        organisation_id=person.organisation_id, role__permission_codes__contains=[ADMINISTER], person__active=True
     )
     removed_assignments = (
         admin_assignments.filter(person=person) if role is None else admin_assignments.filter(person=person, role=role)

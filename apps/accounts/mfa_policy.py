@@ -29,7 +29,7 @@ def has_mfa(user: User | None) -> bool:
 
 def may_proceed(person: Person) -> PermissionResult:
     """Check that the person meets the organisation's MFA policy. Runs no query if MFA is not required."""
-    if person.organisation.second_factor_since is None or not is_privileged(person) or has_mfa(person.user):
+    if person.organisation.mfa_required_since is None or not is_privileged(person) or has_mfa(person.user):
         return ALLOWED
     return deny(
         f"{person.organisation.name} requires two-factor authentication for administrators and approvers. "
@@ -52,7 +52,7 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
     """
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     may(by, ADMINISTER, organisation).raise_if_denied()
-    if required == (organisation.second_factor_since is not None):
+    if required == (organisation.mfa_required_since is not None):
         return organisation
     if required and not has_mfa(by.user):
         raise ApplicationError("Set up two-factor authentication in your own profile first. Nothing was changed.")
@@ -76,7 +76,7 @@ def apply_approved_disable(by: Person, arguments: Mapping[str, Any]) -> None:
 
 
 def _save_requirement(organisation: Organisation, required: bool, by: Person) -> Organisation:
-    organisation.second_factor_since = timezone.now() if required else None
-    organisation.save(update_fields=["second_factor_since"])
+    organisation.mfa_required_since = timezone.now() if required else None
+    organisation.save(update_fields=["mfa_required_since"])
     record_event(MFA_REQUIREMENT_ENABLED if required else MFA_REQUIREMENT_DISABLED, organisation, by=by)
     return organisation

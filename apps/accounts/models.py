@@ -61,8 +61,12 @@ class Organisation(models.Model):
     name = models.CharField(max_length=200)
     time_zone = models.CharField(max_length=64, default="UTC")
     break_glass_allowed = models.BooleanField(default=False)
-    holidays_of = models.CharField(max_length=50, blank=True, default="", db_default="")  # AU, or AU-VIC
-    second_factor_since = models.DateTimeField(null=True, blank=True)  # when MFA became required
+    holiday_region = models.CharField(
+        max_length=50, blank=True, default="", db_default="", db_column="holidays_of"
+    )  # AU, or AU-VIC
+    mfa_required_since = models.DateTimeField(
+        null=True, blank=True, db_column="second_factor_since"
+    )  # when MFA became required
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
@@ -73,11 +77,11 @@ class Organisation(models.Model):
 
 
 class Holiday(OrganisationRow):
-    """A non-working day or, if `worked` is set, a working day that would otherwise be free."""
+    """A non-working day or, if `is_working_day` is set, a working day that would otherwise be free."""
 
     day = models.DateField()
     name = models.CharField(max_length=120, blank=True)
-    worked = models.BooleanField(default=False)
+    is_working_day = models.BooleanField(default=False, db_column="worked")
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organisation", "day"], name="a_day_is_free_or_worked")]
@@ -103,22 +107,27 @@ class Person(OrganisationRow):
     membership = models.CharField(
         max_length=10, choices=Membership, default=Membership.ACCEPTED, db_default=Membership.ACCEPTED.value
     )
-    apart_from = ArrayField(  # IDs of apparent duplicates that are confirmed to be other people
-        models.UUIDField(), blank=True, default=list, db_default=models.Value([], ArrayField(models.UUIDField()))
+    distinct_from = ArrayField(  # IDs of apparent duplicates that are confirmed to be other people
+        models.UUIDField(),
+        blank=True,
+        default=list,
+        db_default=models.Value([], ArrayField(models.UUIDField())),
+        db_column="apart_from",
     )
     # Notification preferences: disabled channels and quiet hours.
-    ways_off = ArrayField(
+    disabled_channels = ArrayField(
         models.CharField(max_length=8),
         blank=True,
         default=list,
         db_default=models.Value([], ArrayField(models.CharField(max_length=8))),
+        db_column="ways_off",
     )
     quiet_from = models.TimeField(null=True, blank=True)
     quiet_until = models.TimeField(null=True, blank=True)
     invitation_due_at = models.DateTimeField(null=True, blank=True)  # when a worker emails it; null: not queued
     created_at = models.DateTimeField(auto_now_add=True)
     erased_at = models.DateTimeField(null=True, blank=True)  # when name and email were anonymised
-    roles: models.ManyToManyField = models.ManyToManyField("Role", through="RoleHolding", related_name="people")
+    roles: models.ManyToManyField = models.ManyToManyField("Role", through="RoleAssignment", related_name="people")
 
     class Meta:
         constraints = [
@@ -167,7 +176,7 @@ class Role(OrganisationRow):
     slug = models.SlugField(max_length=60)
     name = models.CharField(max_length=120)
     duties = models.TextField(blank=True)
-    rights = ArrayField(models.CharField(max_length=40), default=list)
+    permission_codes = ArrayField(models.CharField(max_length=40), default=list, db_column="rights")
     group = models.OneToOneField(Group, null=True, on_delete=models.PROTECT, related_name="role")
 
     class Meta:
@@ -177,14 +186,15 @@ class Role(OrganisationRow):
         return self.name
 
 
-class RoleHolding(OrganisationRow):
+class RoleAssignment(OrganisationRow):
     """A role assignment. `source` names the SSO provider that assigned it, and is empty for a manual one."""
 
-    role = TenantForeignKey(Role, related_name="holdings", on_delete=models.CASCADE)
-    person = TenantForeignKey(Person, related_name="holdings", on_delete=models.CASCADE)
+    role = TenantForeignKey(Role, related_name="assignments", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, related_name="role_assignments", on_delete=models.CASCADE)
     source = models.CharField(max_length=60, blank=True)
 
     class Meta:
+        db_table = "accounts_roleholding"
         constraints = [models.UniqueConstraint(fields=["role", "person"], name="a_role_is_held_once")]
 
 
@@ -229,22 +239,23 @@ class Rotation(OrganisationRow):
         ]
 
 
-class Turn(OrganisationRow):
+class RotationMember(OrganisationRow):
     """A person's position in a rotation, counted from 0."""
 
-    rotation = TenantForeignKey(Rotation, related_name="turns", on_delete=models.CASCADE)
+    rotation = TenantForeignKey(Rotation, related_name="members", on_delete=models.CASCADE)
     person = TenantForeignKey(Person, related_name="+", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
 
     class Meta:
+        db_table = "accounts_turn"
         constraints = [models.UniqueConstraint(fields=["rotation", "position"], name="one_person_per_turn")]
         ordering = ["position"]
 
 
-class Cover(OrganisationRow):
+class OnCallOverride(OrganisationRow):
     """An on-call override that temporarily replaces the scheduled person. The latest override wins."""
 
-    rotation = TenantForeignKey(Rotation, related_name="covers", on_delete=models.CASCADE)
+    rotation = TenantForeignKey(Rotation, related_name="overrides", on_delete=models.CASCADE)
     person = TenantForeignKey(Person, related_name="+", on_delete=models.CASCADE)
     starts_at = models.DateTimeField()
     ends_at = models.DateTimeField()
@@ -252,6 +263,7 @@ class Cover(OrganisationRow):
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
+        db_table = "accounts_cover"
         constraints = [
             models.CheckConstraint(condition=models.Q(ends_at__gt=models.F("starts_at")), name="a_cover_has_a_length")
         ]
@@ -264,7 +276,7 @@ class Grant(OrganisationRow):
     role = TenantForeignKey(Role, related_name="grants", on_delete=models.CASCADE)
     service = TenantForeignKey("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
-    rights = ArrayField(models.CharField(max_length=40), default=list)
+    permission_codes = ArrayField(models.CharField(max_length=40), default=list, db_column="rights")
 
     class Meta:
         constraints = [
@@ -325,7 +337,7 @@ class AccessReview(OrganisationRow):
         ordering = ["-confirmed_at"]
 
 
-class IdempotentAnswer(OrganisationRow):
+class IdempotentResponse(OrganisationRow):
     """The stored response for an Idempotency-Key, replayed when the request is repeated."""
 
     token = TenantForeignKey(Token, related_name="+", on_delete=models.CASCADE)
@@ -336,6 +348,7 @@ class IdempotentAnswer(OrganisationRow):
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
+        db_table = "accounts_idempotentanswer"
         constraints = [models.UniqueConstraint(fields=["token", "key"], name="one_answer_per_idempotency_key")]
 
 
@@ -347,12 +360,12 @@ class FailedSignIn(models.Model):
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     email = models.EmailField(db_index=True)
-    came_from = models.CharField(max_length=60, blank=True)
-    because = models.CharField(max_length=60)
+    ip_address = models.CharField(max_length=60, blank=True, db_column="came_from")
+    reason = models.CharField(max_length=60, db_column="because")
     at = models.DateTimeField(auto_now_add=True)
 
     def __str__(self) -> str:
-        return f"{self.email}: {self.because}"
+        return f"{self.email}: {self.reason}"
 
 
 class SetUpLink(models.Model):

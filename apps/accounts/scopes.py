@@ -16,7 +16,7 @@ PARENT_FIELDS = (
     "item",
     "step",
     "attempt",
-    "question",
+    "approval_request",
     "note",
 )  # relations that lead to a parent object
 

@@ -17,12 +17,12 @@ from django.db.models.functions import Now
 
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
 from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_REVOKED
-from apps.accounts.models import Grant, Person, Role, RoleHolding
+from apps.accounts.models import Grant, Person, Role, RoleAssignment
 from apps.accounts.people.duplicate_accounts import COMMAND_HINT_MESSAGE, get_cached_duplicates
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals import events
-from apps.approvals.models import ControlChange, Question
+from apps.approvals.models import ApprovalRequest, ControlChange
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
@@ -94,12 +94,12 @@ def list_pending_changes(subjects: Sequence[Model]) -> list[PendingChange]:
     ]
 
 
-def apply_approved_change(approval_request: Question, by: Person | System) -> None:
+def apply_approved_change(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Apply the approved change as its requester, and notify everyone who has the permission."""
-    change = ControlChange.objects.get(question=approval_request)
+    change = ControlChange.objects.get(approval_request=approval_request)
     try:
         with transaction.atomic():
-            CHANGE_HANDLERS[change.deed](approval_request.requester, change.arguments)
+            CHANGE_HANDLERS[change.action](approval_request.requester, change.arguments)
     except OperationalError as error:  # two changes blocked on each other's requests
         raise ApplicationError(
             "Another change to the approval requirements is in progress. Nothing was changed. Try again."
@@ -107,16 +107,19 @@ def apply_approved_change(approval_request: Question, by: Person | System) -> No
     notify_approvers(approval_request, by)
 
 
-def store_change(approval_request: Question, action: str, arguments: Any) -> None:
+def store_change(approval_request: ApprovalRequest, action: str, arguments: Any) -> None:
     """Mark the request as a control change and store the action to run on approval."""
     ControlChange.objects.create(
-        organisation_id=approval_request.organisation_id, question=approval_request, deed=action, arguments=arguments
+        organisation_id=approval_request.organisation_id,
+        approval_request=approval_request,
+        action=action,
+        arguments=arguments,
     )
 
 
-def notify_approvers(approval_request: Question, by: Person | System) -> None:
+def notify_approvers(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Notify everyone with the permission that a control was weakened. Does nothing for other requests."""
-    if not ControlChange.objects.filter(question=approval_request).exists():
+    if not ControlChange.objects.filter(approval_request=approval_request).exists():
         return
     recipients = set(_list_voters(approval_request)) - {by}
     record_event(
@@ -131,14 +134,14 @@ def notify_approvers(approval_request: Question, by: Person | System) -> None:
 
 
 @transaction.atomic
-def withdraw(approval_request: Question, *, by: Person) -> None:
+def withdraw(approval_request: ApprovalRequest, *, by: Person) -> None:
     """Withdraw a pending change. Raises ForbiddenError for anyone but the requester."""
     if approval_request.kind != REQUEST_KIND or approval_request.requester_id != by.pk:
         raise ForbiddenError("Only the requester can withdraw this request.")
     lifecycle.void(approval_request, by=by, reason="no longer needed")
 
 
-def get_facts(approval_request: Question) -> list[Fact]:
+def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to the approver."""
     detail_facts = [Fact("Details", approval_request.rule_reason)] if approval_request.rule_reason else []
     return [*detail_facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
@@ -146,7 +149,7 @@ def get_facts(approval_request: Question) -> list[Fact]:
 
 def describe_recent_changes(organisation_id: Any) -> list[str]:
     """Describe the controls weakened in the last two weeks, and by whom, for display with a plan."""
-    granted_requests = Question.objects.filter(
+    granted_requests = ApprovalRequest.objects.filter(
         organisation_id=organisation_id,
         control_change__isnull=False,
         state="granted",
@@ -166,7 +169,7 @@ def describe_recent_changes(organisation_id: Any) -> list[str]:
     ]
 
 
-def _format_approver_names(approval_request: Question) -> str:
+def _format_approver_names(approval_request: ApprovalRequest) -> str:
     return join_names([vote.person.name for vote in approval_request.votes.all()], "and")
 
 
@@ -206,7 +209,7 @@ def _filter_independent(approvers: Sequence[Person], by: Person, change: Sensiti
 
 def _find_scoped_approver_grant(by: Person) -> Grant | None:
     """Return a grant through which another person can approve, for when no one else can organisation-wide."""
-    grants = Grant.objects.filter(organisation_id=by.organisation_id, rights__contains=[APPROVE])
+    grants = Grant.objects.filter(organisation_id=by.organisation_id, permission_codes__contains=[APPROVE])
     grants = grants.select_related("role", "service", "environment").order_by("pk")
     return next((grant for grant in grants if _list_other_grant_holders(grant, by)), None)
 
@@ -222,8 +225,8 @@ def _list_role_slugs_with(organisation_id: Any, permission: str) -> list[str]:
     )
 
 
-def _list_voters(approval_request: Question) -> list[Person]:
-    role_slugs = {role for slot in approval_request.seats.all() for role in slot.roles}
+def _list_voters(approval_request: ApprovalRequest) -> list[Person]:
+    role_slugs = {role for slot in approval_request.slots.all() for role in slot.roles}
     return [
         person
         for person in get_approvers(approval_request.organisation_id, role_slugs)
@@ -231,16 +234,18 @@ def _list_voters(approval_request: Question) -> list[Person]:
     ]
 
 
-def _get_open_requests(*subjects: Model) -> QuerySet[Question]:
+def _get_open_requests(*subjects: Model) -> QuerySet[ApprovalRequest]:
     organisation_ids = {getattr(subject, "organisation_id", None) or subject.pk for subject in subjects}
-    open_requests = Question.objects.filter(organisation_id__in=organisation_ids, kind=REQUEST_KIND, state="open")
+    open_requests = ApprovalRequest.objects.filter(
+        organisation_id__in=organisation_ids, kind=REQUEST_KIND, state="open"
+    )
     matching_requests = open_requests.filter(
         subject_id__in=[str(subject.pk) for subject in subjects], expires_at__gt=database_now()
     )
-    return matching_requests.prefetch_related("seats").order_by("asked_at")
+    return matching_requests.prefetch_related("slots").order_by("requested_at")
 
 
-def _to_pending_change(approval_request: Question, approvers: Iterable[Person]) -> PendingChange:
+def _to_pending_change(approval_request: ApprovalRequest, approvers: Iterable[Person]) -> PendingChange:
     names = [person.name for person in approvers]
     overflow = [f"{len(names) - MAX_LISTED} more"] if len(names) > MAX_LISTED else []
     return PendingChange(
@@ -257,9 +262,9 @@ def _enforce_removal_cooldown(by: Person) -> None:
         actor_id=None
     )
     approver_role_ids = {
-        role.pk for role in Role.objects.filter(organisation_id=by.organisation_id) if APPROVE in role.rights
+        role.pk for role in Role.objects.filter(organisation_id=by.organisation_id) if APPROVE in role.permission_codes
     }
-    deactivated_ids = RoleHolding.objects.filter(role__in=approver_role_ids, person__active=False).values_list(
+    deactivated_ids = RoleAssignment.objects.filter(role__in=approver_role_ids, person__active=False).values_list(
         "person_id", flat=True
     )
     approver_roles_by_name = dict(Role.objects.filter(pk__in=approver_role_ids).values_list("name", "pk"))

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
-class Question(OrganisationRow):
+class ApprovalRequest(OrganisationRow):
     """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
     `involved` lists the people who triggered an automatic rollback request. Their approval counts only together with
@@ -25,14 +25,16 @@ class Question(OrganisationRow):
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="+")
     service = TenantForeignKey("deployments.Service", null=True, related_name="+")
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="+")
-    right = models.CharField(max_length=40, default="approve")  # permission needed to vote, in the request's scope
+    required_permission = models.CharField(
+        max_length=40, default="approve", db_column="right"
+    )  # permission needed to vote, in the request's scope
     break_glass = TenantForeignKey(
-        "approvals.BreakGlass", null=True, related_name="questions"
+        "approvals.BreakGlass", null=True, related_name="approval_requests"
     )  # the break-glass session it started under
-    beforehand = TenantForeignKey(
-        "self", null=True, related_name="counted_for"
+    pre_approval = TenantForeignKey(
+        "self", null=True, related_name="counted_for", db_column="beforehand_id"
     )  # the pre-approval whose votes count for this request
-    requester = TenantForeignKey("accounts.Person", related_name="questions_asked")
+    requester = TenantForeignKey("accounts.Person", related_name="approval_requests")
     involved = ArrayField(models.UUIDField(), default=list, db_default=models.Value([], ArrayField(models.UUIDField())))
     causes = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # person ID: how involved
     content_hash = models.CharField(max_length=64)
@@ -41,13 +43,14 @@ class Question(OrganisationRow):
     losses = models.JSONField(default=list)
     confirm = models.CharField(max_length=100, blank=True)
     state = models.CharField(max_length=12, default="open")
-    asked_at = models.DateTimeField()  # database clock, like `expires_at`
+    requested_at = models.DateTimeField(db_column="asked_at")  # database clock, like `expires_at`
     due_at = models.DateTimeField(null=True)
     expires_at = models.DateTimeField()
     overdue_recorded_at = models.DateTimeField(null=True)
     decided_at = models.DateTimeField(null=True)
 
     class Meta:
+        db_table = "approvals_question"
         constraints = [
             models.CheckConstraint(
                 condition=Q(state__in=["open", "granted", "rejected", "expired", "void"]),
@@ -67,9 +70,9 @@ class Question(OrganisationRow):
         return self.title
 
     @property
-    def vote_source(self) -> "Question":
+    def vote_source(self) -> "ApprovalRequest":
         """The request whose votes count: its pre-approval if it has one, otherwise itself."""
-        return self.beforehand or self
+        return self.pre_approval or self
 
     @property
     def is_overdue(self) -> bool:
@@ -82,20 +85,23 @@ class Question(OrganisationRow):
         return self.expires_at if self.due_at is None or self.is_overdue else self.due_at
 
 
-class Seat(OrganisationRow):
+class ApproverSlot(OrganisationRow):
     """An approver slot: one required vote and the roles that may cast it. Empty `roles` allows any permitted voter.
 
     `substitutes` is a snapshot of the roles' substitutes at request time. They may vote from `substitutes_from`.
     """
 
-    question = TenantForeignKey(Question, related_name="seats", on_delete=models.CASCADE)
+    approval_request = TenantForeignKey(
+        ApprovalRequest, related_name="slots", on_delete=models.CASCADE, db_column="question_id"
+    )
     position = models.PositiveSmallIntegerField()
     roles = ArrayField(models.CharField(max_length=60))
     substitutes = ArrayField(models.UUIDField(), default=list)
     substitutes_from = models.DateTimeField(null=True)
 
     class Meta:
-        constraints = [models.UniqueConstraint(fields=["question", "position"], name="one_seat_per_position")]
+        db_table = "approvals_seat"
+        constraints = [models.UniqueConstraint(fields=["approval_request", "position"], name="one_seat_per_position")]
         ordering = ["position"]
 
 
@@ -113,8 +119,10 @@ class Vote(OrganisationRow):
     database clock.
     """
 
-    question = TenantForeignKey(Question, related_name="votes", on_delete=models.CASCADE)
-    seat = TenantForeignKey(Seat, related_name="votes", on_delete=models.CASCADE)
+    approval_request = TenantForeignKey(
+        ApprovalRequest, related_name="votes", on_delete=models.CASCADE, db_column="question_id"
+    )
+    slot = TenantForeignKey(ApproverSlot, related_name="votes", on_delete=models.CASCADE, db_column="seat_id")
     person = TenantForeignKey("accounts.Person", related_name="votes")
     requester_id = models.UUIDField()
     content_hash = models.CharField(max_length=64)
@@ -126,7 +134,9 @@ class Vote(OrganisationRow):
     expires_at = models.DateTimeField()
     consumed_at = models.DateTimeField(null=True)
     withdrawn_at = models.DateTimeField(null=True)
-    withdrawn_because = models.CharField(max_length=300, blank=True, default="", db_default="")  # empty: by the voter
+    withdrawal_reason = models.CharField(
+        max_length=300, blank=True, default="", db_default="", db_column="withdrawn_because"
+    )  # empty: by the voter
 
     objects = ActiveVoteManager()
     ever = models.Manager["Vote"]()
@@ -134,10 +144,10 @@ class Vote(OrganisationRow):
     class Meta:
         constraints = [
             models.UniqueConstraint(
-                fields=["question", "person"], condition=Q(withdrawn_at=None), name="a_person_votes_once"
+                fields=["approval_request", "person"], condition=Q(withdrawn_at=None), name="a_person_votes_once"
             ),
             models.UniqueConstraint(
-                fields=["question", "seat"], condition=Q(withdrawn_at=None), name="a_seat_is_taken_once"
+                fields=["approval_request", "slot"], condition=Q(withdrawn_at=None), name="a_seat_is_taken_once"
             ),
             models.CheckConstraint(condition=Q(decision__in=["approve", "reject"]), name="a_vote_is_yes_or_no"),
             models.CheckConstraint(condition=~Q(person=F("requester_id")), name="nobody_votes_on_their_own_question"),
@@ -148,13 +158,13 @@ class Vote(OrganisationRow):
 class Rule(OrganisationRow):
     """An organisation's approval rule: who must approve what. An empty condition matches everything.
 
-    `demand` is {"all_of": [role], "any_of": [role], "needed": n}; if empty, no approval is needed. `ladder` is the
-    escalation policy, [{"minutes": 5, "roles": [role]}]. `told_after` lists the roles that must acknowledge an action
-    that needed no approval.
+    `required_approvers` is {"all_of": [role], "any_of": [role], "needed": n}; if empty, no approval is needed.
+    `escalation_policy` is the escalation policy, [{"minutes": 5, "roles": [role]}]. `acknowledgement_roles` lists the
+    roles that must acknowledge an action that needed no approval.
     """
 
     name = models.CharField(max_length=200)
-    because = models.CharField(max_length=300, blank=True)
+    reason = models.CharField(max_length=300, blank=True, db_column="because")
     kinds = ArrayField(models.CharField(max_length=40), default=list)
     severities = ArrayField(models.CharField(max_length=4), default=list)
     procedures = ArrayField(models.CharField(max_length=80), default=list)
@@ -162,12 +172,12 @@ class Rule(OrganisationRow):
     service = TenantForeignKey("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
     impacts = ArrayField(models.CharField(max_length=40), default=list)
-    demand = models.JSONField(default=dict)
+    required_approvers = models.JSONField(default=dict, db_column="demand")
     due_minutes = models.PositiveSmallIntegerField(null=True)
     expires_minutes = models.PositiveSmallIntegerField(null=True)
-    ladder = models.JSONField(default=list)
-    told_after = ArrayField(models.CharField(max_length=60), default=list)
-    told_within_minutes = models.PositiveSmallIntegerField(default=60)
+    escalation_policy = models.JSONField(default=list, db_column="ladder")
+    acknowledgement_roles = ArrayField(models.CharField(max_length=60), default=list, db_column="told_after")
+    acknowledgement_minutes = models.PositiveSmallIntegerField(default=60, db_column="told_within_minutes")
     active = models.BooleanField(default=True)
     created_at = models.DateTimeField(auto_now_add=True)
 
@@ -186,41 +196,49 @@ class Rule(OrganisationRow):
 class ControlChange(OrganisationRow):
     """A change that weakens an approval control. It is applied as its requester once the request is granted."""
 
-    question = TenantOneToOneField(Question, related_name="control_change", on_delete=models.CASCADE)
-    deed = models.CharField(max_length=40)
+    approval_request = TenantOneToOneField(
+        ApprovalRequest, related_name="control_change", on_delete=models.CASCADE, db_column="question_id"
+    )
+    action = models.CharField(max_length=40, db_column="deed")
     arguments = models.JSONField()
 
 
-class Rung(OrganisationRow):
+class EscalationLevel(OrganisationRow):
     """An escalation level: the roles to notify if the request is still open at `at`."""
 
-    question = TenantForeignKey(Question, related_name="rungs", on_delete=models.CASCADE)
+    approval_request = TenantForeignKey(
+        ApprovalRequest, related_name="escalation_levels", on_delete=models.CASCADE, db_column="question_id"
+    )
     position = models.PositiveSmallIntegerField()
     roles = ArrayField(models.CharField(max_length=60))
     at = models.DateTimeField()
     reached_at = models.DateTimeField(null=True)
 
     class Meta:
-        constraints = [models.UniqueConstraint(fields=["question", "position"], name="one_rung_per_position")]
+        db_table = "approvals_rung"
+        constraints = [models.UniqueConstraint(fields=["approval_request", "position"], name="one_rung_per_position")]
         indexes = [models.Index(fields=["at"], condition=Q(reached_at=None), name="rungs_not_reached")]
         ordering = ["position"]
 
 
-class Debt(OrganisationRow):
+class PendingAcknowledgement(OrganisationRow):
     """A pending acknowledgement: a person must acknowledge an action that was taken without their approval."""
 
-    question = TenantForeignKey(Question, related_name="debts", on_delete=models.CASCADE)
+    approval_request = TenantForeignKey(
+        ApprovalRequest, related_name="pending_acknowledgements", on_delete=models.CASCADE, db_column="question_id"
+    )
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="+")
-    person = TenantForeignKey("accounts.Person", related_name="debts")
+    person = TenantForeignKey("accounts.Person", related_name="pending_acknowledgements")
     role = models.CharField(max_length=60, blank=True)
-    because = models.CharField(max_length=300)
-    owed_at = models.DateTimeField(auto_now_add=True)
+    reason = models.CharField(max_length=300, db_column="because")
+    created_at = models.DateTimeField(auto_now_add=True, db_column="owed_at")
     due_at = models.DateTimeField()
     overdue_recorded_at = models.DateTimeField(null=True)
     acknowledged_at = models.DateTimeField(null=True)
 
     class Meta:
-        constraints = [models.UniqueConstraint(fields=["question", "person"], name="a_person_is_told_once")]
+        db_table = "approvals_debt"
+        constraints = [models.UniqueConstraint(fields=["approval_request", "person"], name="a_person_is_told_once")]
         indexes = [models.Index(fields=["due_at"], condition=Q(acknowledged_at=None), name="debts_not_acknowledged")]
         ordering = ["due_at"]
 

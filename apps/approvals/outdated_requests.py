@@ -12,7 +12,7 @@ from django.db import OperationalError, connection, transaction
 from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
 from apps.approvals.rules.matching import Situation
@@ -75,22 +75,24 @@ def get_effective_terms(stored_decision: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in stored_decision.items() if key not in {"because", "decided_by"}}
 
 
-def _get_open_rule_requests(organisation: Organisation) -> QuerySet[Question]:
-    return Question.objects.filter(organisation=organisation, state="open", rule__has_key="decided_by").order_by("pk")
+def _get_open_rule_requests(organisation: Organisation) -> QuerySet[ApprovalRequest]:
+    return ApprovalRequest.objects.filter(organisation=organisation, state="open", rule__has_key="decided_by").order_by(
+        "pk"
+    )
 
 
 def _lock_requests_nowait(request_ids: set[Any]) -> None:
     """Lock with NOWAIT to avoid a deadlock: a holder of these rows may be waiting for the rules lock."""
     try:
         with transaction.atomic():
-            list(Question.objects.filter(pk__in=request_ids).select_for_update(nowait=True))
+            list(ApprovalRequest.objects.filter(pk__in=request_ids).select_for_update(nowait=True))
     except OperationalError as error:
         raise ApplicationError(
             "An approval under this rule is being submitted. Nothing was changed. Try again."
         ) from error
 
 
-def _is_outdated(approval_request: Question) -> bool:
+def _is_outdated(approval_request: ApprovalRequest) -> bool:
     decision_inputs = approval_request.rule["decided_by"]
     fallback_policy = SubjectPolicy(**decision_inputs["own"]) if decision_inputs["own"] else None
     current_decision = evaluate_situation(

@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS
-from apps.approvals.models import Question, Seat
+from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.rules.slots import join_names
 from apps.approvals.voters.involvement import get_last_slot_denial_reason
 from apps.approvals.voters.slot_matching import choose_slot
@@ -22,13 +22,13 @@ from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 
-def may_vote(person: Person | None, approval_request: Question, *, now: datetime) -> PermissionResult:
+def may_vote(person: Person | None, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
     """Check whether `person` could fill an open approver slot at `now` (database time)."""
     return resolve_voter_slot(person, approval_request, now=now)[0]
 
 
 def resolve_voter_slot(
-    person: Person | None, approval_request: Question, *, now: datetime
+    person: Person | None, approval_request: ApprovalRequest, *, now: datetime
 ) -> tuple[PermissionResult, SlotAssignment | None]:
     """Return the result of `may_vote` and, if allowed, the slot and role that `person` would vote in."""
     denial_reason = _get_denial_reason(person, approval_request, now)
@@ -40,12 +40,12 @@ def resolve_voter_slot(
     return deny(_explain_no_slot(candidate, approval_request)), None
 
 
-def _get_denial_reason(person: Person | None, approval_request: Question, now: datetime) -> str:
+def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest, now: datetime) -> str:
     if person is None:
         return "Service tokens cannot approve or reject requests."
     if person.organisation_id != approval_request.organisation_id or not person.active:
         return "You are not an eligible approver for this request."
-    if approval_request.state == "open" and not approval_request.seats.all():
+    if approval_request.state == "open" and not approval_request.slots.all():
         return "This request does not need approval. Start it from its page."
     if approval_request.requester_id == person.pk:
         return "You cannot approve your own request."
@@ -66,7 +66,7 @@ STATE_LABELS = {
 }
 
 
-def _explain_no_slot(candidate: Voter, approval_request: Question) -> str:
+def _explain_no_slot(candidate: Voter, approval_request: ApprovalRequest) -> str:
     """Explain why no slot fits: conflict of interest, a substitute's waiting time, a missing permission or role."""
     if denial_reason := get_last_slot_denial_reason(candidate.person, approval_request):
         return denial_reason
@@ -75,7 +75,7 @@ def _explain_no_slot(candidate: Voter, approval_request: Question) -> str:
     if substitute_slots and not candidate.get_permitted_roles(approval_request):
         return (
             f"You are a backup approver for {_format_slot_roles(substitute_slots, names)}, but you do not "
-            f"have permission to {PERMISSION_LABELS[approval_request.right]} here."
+            f"have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
         )
     if substitute_slots:
         earliest_time = min(slot.substitutes_from for slot in substitute_slots if slot.substitutes_from)
@@ -87,14 +87,14 @@ def _explain_no_slot(candidate: Voter, approval_request: Question) -> str:
     needed_slugs = {role for slot in open_slots for role in slot.roles}
     if held_slugs := sorted(needed_slugs & candidate.role_slugs):
         held_names = join_names([names.get(role, role) for role in held_slugs], "and")
-        return f"As {held_names}, you do not have permission to {PERMISSION_LABELS[approval_request.right]} here."
+        return f"As {held_names}, you do not have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
     if any(not slot.roles for slot in open_slots):
-        return f"You do not have permission to {PERMISSION_LABELS[approval_request.right]} here."
+        return f"You do not have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
     return f"You do not have a required role. This request needs approval from {_format_slot_roles(open_slots, names)}."
 
 
 def find_slot(
-    person: Person, approval_request: Question, role: str = "", *, now: datetime | None = None
+    person: Person, approval_request: ApprovalRequest, role: str = "", *, now: datetime | None = None
 ) -> SlotAssignment | None:
     """Return the open slot that `person` can fill now and the role they would vote in, or None.
 
@@ -108,7 +108,7 @@ def find_slot(
 
 
 def list_eligible_slots(
-    candidate: Voter, approval_request: Question, now: datetime, role: str = ""
+    candidate: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
 ) -> list[SlotAssignment]:
     """Return the open slots that the voter could fill: their own roles first, then those where they substitute."""
     if get_last_slot_denial_reason(candidate.person, approval_request):
@@ -121,12 +121,12 @@ def list_eligible_slots(
     return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
 
-def format_needed_roles(approval_request: Question) -> str:
+def format_needed_roles(approval_request: ApprovalRequest) -> str:
     """Return the names of the roles that still have an open slot."""
     return _format_slot_roles(list_open_slots(approval_request), get_role_names(approval_request.organisation_id))
 
 
-def _format_slot_roles(slots: Sequence[Seat], names: dict[str, str]) -> str:
+def _format_slot_roles(slots: Sequence[ApproverSlot], names: dict[str, str]) -> str:
     if not slots:
         return "no one"
     slugs = dict.fromkeys(role for slot in slots for role in slot.roles)

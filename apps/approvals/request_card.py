@@ -11,7 +11,7 @@ from uuid import UUID
 from django.conf import settings
 from django.utils import timezone
 
-from apps.approvals.models import Question, Seat, Vote
+from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels, serialize_deadlines
 from apps.approvals.requests.handlers import get_facts
@@ -22,13 +22,14 @@ from apps.approvals.voters import involvement
 from apps.approvals.voters.voters import get_eligible_holdings
 
 CARD_PREFETCHES = (
-    "seats", "votes__person", "rungs", "debts__person", "break_glass__person", "beforehand__votes__person",
-    "beforehand__seats",
+    "slots", "votes__person", "escalation_levels", "pending_acknowledgements__person",
+    "break_glass__person", "pre_approval__votes__person",
+    "pre_approval__slots",
 )  # fmt: skip
 MAX_LISTED_ROLES = 3
 
 
-def as_json(approval_request: Question) -> dict[str, Any]:
+def as_json(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Serialize an approval request with its required approvers and votes."""
     return {
         "id": str(approval_request.pk),
@@ -40,14 +41,14 @@ def as_json(approval_request: Question) -> dict[str, Any]:
         "requester": approval_request.requester.email,
         "losses": approval_request.losses,
         "confirm": approval_request.confirm,
-        "asked_at": approval_request.asked_at,
+        "asked_at": approval_request.requested_at,
         "facts": [{"label": fact.label, "text": fact.text} for fact in get_facts(approval_request)],
         **serialize_approval_status(approval_request),
         "html_url": settings.BASE_URL + approval_request.url,
     }
 
 
-def serialize_approval_status(approval_request: Question) -> dict[str, Any]:
+def serialize_approval_status(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Serialize the approval status: `required`, `given`, `due_at`, `expires_at` and related fields."""
     return {
         "required": [{"role": role, "needed": needed} for role, needed in _count_required_by_role(approval_request)],
@@ -56,15 +57,15 @@ def serialize_approval_status(approval_request: Question) -> dict[str, Any]:
         "expires_at": approval_request.expires_at,
         "because": approval_request.rule.get("because", ""),
         "break_glass": approval_request.break_glass_id is not None,
-        "beforehand": approval_request.beforehand_id is not None,
+        "beforehand": approval_request.pre_approval_id is not None,
         "involved": involvement.list_involved_people(approval_request),
         **serialize_deadlines(approval_request),
     }
 
 
-def _count_required_by_role(approval_request: Question) -> list[tuple[str, int]]:
+def _count_required_by_role(approval_request: ApprovalRequest) -> list[tuple[str, int]]:
     counts: dict[str, int] = {}
-    for slot in approval_request.seats.all():
+    for slot in approval_request.slots.all():
         role_key = "|".join(slot.roles) or "anybody"
         counts[role_key] = counts.get(role_key, 0) + 1
     return list(counts.items())
@@ -81,13 +82,13 @@ def _serialize_vote(vote: Vote) -> dict[str, Any]:
     }
 
 
-def build_card(approval_request: Question) -> dict[str, Any]:
+def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Return the viewer-independent card context: countdown, slots with votes, escalation, rule and requester.
 
     Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes.
     """
-    votes_by_slot = {vote.seat_id: vote for vote in approval_request.vote_source.votes.all()}
-    slots = list(approval_request.vote_source.seats.all())
+    votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
+    slots = list(approval_request.vote_source.slots.all())
     names_by_role = get_role_names(approval_request.organisation_id)
     return {
         "question": approval_request,
@@ -104,7 +105,7 @@ def build_card(approval_request: Question) -> dict[str, Any]:
         "ladder": list_escalation_levels(approval_request, names_by_role),
         "debts": list_acknowledgements(approval_request, names_by_role),
         "alone": approval_request.break_glass,
-        "beforehand": approval_request.beforehand,
+        "beforehand": approval_request.pre_approval,
         "unreached": find_unreachable(approval_request) if approval_request.state == "open" and slots else None,
     }
 
@@ -113,8 +114,8 @@ STATE_BADGES = {"granted": "approved", "void": "withdrawn"}  # the states that b
 
 
 def _build_slot_rows(
-    approval_request: Question,
-    slots: Sequence[Seat],
+    approval_request: ApprovalRequest,
+    slots: Sequence[ApproverSlot],
     votes_by_slot: Mapping[UUID, Vote],
     names_by_role: Mapping[str, str],
 ) -> list[dict[str, Any]]:
@@ -136,7 +137,7 @@ def _build_slot_rows(
     ]
 
 
-def _get_holder_names(approval_request: Question, pending_slots: Sequence[Seat]) -> dict[str, list[str]]:
+def _get_holder_names(approval_request: ApprovalRequest, pending_slots: Sequence[ApproverSlot]) -> dict[str, list[str]]:
     """Map each role to the names of the people who could still fill a pending slot. One query."""
     role_slugs = {role for slot in pending_slots for role in slot.roles}
     holder_names: dict[str, list[str]] = defaultdict(list)
@@ -149,7 +150,10 @@ def _get_holder_names(approval_request: Question, pending_slots: Sequence[Seat])
 
 
 def _build_unvoted_row(
-    approval_request: Question, roles: Sequence[str], names_by_role: Mapping[str, str], holders: Mapping[str, list[str]]
+    approval_request: ApprovalRequest,
+    roles: Sequence[str],
+    names_by_role: Mapping[str, str],
+    holders: Mapping[str, list[str]],
 ) -> dict[str, Any]:
     role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
@@ -168,14 +172,14 @@ def _build_unvoted_row(
 
 
 def _build_reminder_fields(
-    approval_request: Question, position: int, reminder_times: Mapping[int, datetime]
+    approval_request: ApprovalRequest, position: int, reminder_times: Mapping[int, datetime]
 ) -> dict[str, Any]:
     """Return the data for a pending slot's reminder button, with the time of the last reminder."""
     return {"seat": position, "reminded": reminder_times.get(position)} if approval_request.state == "open" else {}
 
 
 def _build_substitute_fields(
-    slot: Seat, substitutes_by_slot: Mapping[UUID, list[str]], names_by_role: Mapping[str, str]
+    slot: ApproverSlot, substitutes_by_slot: Mapping[UUID, list[str]], names_by_role: Mapping[str, str]
 ) -> dict[str, Any]:
     """Return who may substitute in a pending slot, and from when."""
     if slot.pk not in substitutes_by_slot or slot.substitutes_from is None:

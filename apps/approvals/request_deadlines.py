@@ -6,16 +6,20 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 
 
-def list_escalation_levels(approval_request: Question, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+def list_escalation_levels(approval_request: ApprovalRequest, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
     """Return each escalation level with whom it notifies, when, and whether it was reached.
 
     For a closed request, only the levels that were reached are included.
     """
-    levels = [level for level in approval_request.rungs.all() if level.reached_at or approval_request.state == "open"]
+    levels = [
+        level
+        for level in approval_request.escalation_levels.all()
+        if level.reached_at or approval_request.state == "open"
+    ]
     next_level = next((level for level in levels if level.reached_at is None), None)
     return [
         {
@@ -23,13 +27,13 @@ def list_escalation_levels(approval_request: Question, names_by_role: Mapping[st
             "at": level.at,
             "reached_at": level.reached_at,
             "next": level is next_level,
-            "minutes": round((level.at - approval_request.asked_at).total_seconds() / 60),
+            "minutes": round((level.at - approval_request.requested_at).total_seconds() / 60),
         }
         for level in levels
     ]
 
 
-def list_acknowledgements(approval_request: Question, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+def list_acknowledgements(approval_request: ApprovalRequest, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
     """Return each required acknowledgement with its person, role, due time and acknowledgement time."""
     return [
         {
@@ -39,20 +43,20 @@ def list_acknowledgements(approval_request: Question, names_by_role: Mapping[str
             "due_at": acknowledgement.due_at,
             "acknowledged_at": acknowledgement.acknowledged_at,
         }
-        for acknowledgement in approval_request.debts.all()
+        for acknowledgement in approval_request.pending_acknowledgements.all()
     ]
 
 
-def serialize_deadlines(approval_request: Question) -> dict[str, Any]:
+def serialize_deadlines(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Serialize the escalation levels, acknowledgements and earliest substitute time for the API."""
     substitute_times: list[datetime] = [
-        slot.substitutes_from for slot in approval_request.seats.all() if slot.substitutes_from
+        slot.substitutes_from for slot in approval_request.slots.all() if slot.substitutes_from
     ]
     return {
         "substitutes_from": min(substitute_times, default=None),
         "ladder": [
             {"roles": level.roles, "at": level.at, "reached_at": level.reached_at}
-            for level in approval_request.rungs.all()
+            for level in approval_request.escalation_levels.all()
         ],
         "told_after": [
             {
@@ -61,6 +65,6 @@ def serialize_deadlines(approval_request: Question) -> dict[str, Any]:
                 "due_at": acknowledgement.due_at,
                 "acknowledged_at": acknowledgement.acknowledged_at,
             }
-            for acknowledgement in approval_request.debts.select_related("person")
+            for acknowledgement in approval_request.pending_acknowledgements.select_related("person")
         ],
     }

@@ -107,7 +107,7 @@ def _request_approval_if_weaker(
         return False
     arguments = {
         "rule": "" if old_rule is new_rule else str(old_rule.pk),
-        "fields": {name: _to_json_value(getattr(new_rule, name)) for name in EDITABLE_FIELDS} if new_rule else {},
+        "fields": _serialize_rule_fields(new_rule) if new_rule else {},
     }
     names_by_role = _get_role_names(organisation)
     detail = describe_rule(new_rule or old_rule, names_by_role)
@@ -155,19 +155,25 @@ def _apply_retirement(rule: Rule, by: Person | System) -> Rule:
     return rule
 
 
-EDITABLE_FIELDS = tuple(
-    field.attname
+# Pending changes are stored by column name, which stays the same when a model field is renamed.
+EDITABLE_FIELDS_BY_COLUMN = {
+    str(field.column): field.attname
     for field in Rule._meta.concrete_fields
     if field.name not in {"id", "organisation", "active", "created_at"}
-)
+}
 
 
 def _to_json_value(value: Any) -> Any:
     return str(value) if isinstance(value, UUID) else value
 
 
+def _serialize_rule_fields(rule: Rule) -> dict[str, Any]:
+    return {column: _to_json_value(getattr(rule, name)) for column, name in EDITABLE_FIELDS_BY_COLUMN.items()}
+
+
 def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in arguments["fields"].items() if name in EDITABLE_FIELDS}
+    stored = arguments["fields"]
+    return {name: stored[column] for column, name in EDITABLE_FIELDS_BY_COLUMN.items() if column in stored}
 
 
 def _get_rule_from_arguments(by: Person, arguments: Mapping[str, Any]) -> Rule:

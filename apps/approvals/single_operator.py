@@ -32,7 +32,9 @@ def may_work_alone(person: Person) -> PermissionResult:
         return permission
     if get_participants(person.organisation_id).exclude(pk=person.pk).exists():
         return deny("Self-approval is unavailable because another user can propose or approve production changes.")
-    if Rule.objects.filter(organisation_id=person.organisation_id, active=True, demand__alone=True).exists():
+    if Rule.objects.filter(
+        organisation_id=person.organisation_id, active=True, required_approvers__alone=True
+    ).exists():
         return deny("Self-approval is already enabled. See the approval rules.")
     return ALLOWED
 
@@ -50,7 +52,11 @@ def enable(organisation: Organisation, *, by: Person) -> Rule:
     request_second_approval(SensitiveChange("rule.make", organisation, RULE_NAME, {}, frozenset({APPROVE})), by=by)
     locked_ids = lock_rules_exclusive(organisation)
     rule = Rule.objects.create(
-        organisation=organisation, name=RULE_NAME, because=RULE_REASON, kinds=REQUEST_KINDS, demand={"alone": True}
+        organisation=organisation,
+        name=RULE_NAME,
+        reason=RULE_REASON,
+        kinds=REQUEST_KINDS,
+        required_approvers={"alone": True},
     )
     record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, {}))
     void_outdated_requests(organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)

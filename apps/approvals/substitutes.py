@@ -8,13 +8,13 @@ from typing import Any
 from uuid import UUID
 
 from apps.accounts.models import Substitute
-from apps.approvals.models import Question, Seat
+from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names
 from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
 
 
-def list_substitute_ids(approval_request: Question, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
+def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
     """Return the ordered IDs of the active substitutes for each slot's roles. One query.
 
     The requester and anyone without the permission that the request needs are excluded.
@@ -34,7 +34,7 @@ def list_substitute_ids(approval_request: Question, slot_roles: Sequence[Sequenc
     return [list(dict.fromkeys(person_id for role in roles for person_id in ids_by_role[role])) for roles in slot_roles]
 
 
-def get_names_by_slot(approval_request: Question, slots: Sequence[Seat]) -> dict[Any, list[str]]:
+def get_names_by_slot(approval_request: ApprovalRequest, slots: Sequence[ApproverSlot]) -> dict[Any, list[str]]:
     """Map slot IDs to the names of those who were substitutes at request time and still are.
 
     People who have already voted are excluded. One query, or none if there are no substitutes.
@@ -52,12 +52,12 @@ def get_names_by_slot(approval_request: Question, slots: Sequence[Seat]) -> dict
     return {slot.pk: names for slot in slots if (names := _list_slot_substitutes(slot, substitutes_by_role))}
 
 
-def _list_slot_substitutes(slot: Seat, substitutes_by_role: dict[str, dict[UUID, str]]) -> list[str]:
+def _list_slot_substitutes(slot: ApproverSlot, substitutes_by_role: dict[str, dict[UUID, str]]) -> list[str]:
     names_by_id = {person_id: name for role in slot.roles for person_id, name in substitutes_by_role[role].items()}
     return [names_by_id[person_id] for person_id in slot.substitutes if person_id in names_by_id]
 
 
-def describe_available(approval_request: Question) -> tuple[list[UUID], str]:
+def describe_available(approval_request: ApprovalRequest) -> tuple[list[UUID], str]:
     """Return the IDs of the backup approvers who can approve now, and a sentence that names them and their roles."""
     open_slots = list_open_slots(approval_request)
     names_by_slot = get_names_by_slot(approval_request, open_slots)

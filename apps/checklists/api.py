@@ -13,7 +13,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.checklists import lifecycle
-from apps.checklists.models import Checklist, Item, Tick
+from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.models import Incident
 from apps.timeline.entries import format_timestamp
@@ -34,7 +34,7 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     """Returns the incident's checklists in creation order."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    checklists = Checklist.objects.filter(incident=incident).prefetch_related("items__ticks__person")
+    checklists = Checklist.objects.filter(incident=incident).prefetch_related("items__completions__person")
     return rest_api.paginate(request, checklists, order="id", render=_serialize_checklist)
 
 
@@ -45,7 +45,7 @@ def create_tick(request: Request, id: str, body: NewTick) -> Status:
     rest_api.require_scope(request, rest_api.WRITE)
     item = rest_api.get_or_404(Item, request, pk=id)
     completion = lifecycle.set_item_result(item, by=rest_api.require_person(request), **body.model_dump())
-    item = Item.objects.prefetch_related("ticks__person").get(pk=completion.item_id)
+    item = Item.objects.prefetch_related("completions__person").get(pk=completion.item_id)
     return Status(201, {**_serialize_completion(completion), "item": _serialize_item(item)})
 
 
@@ -77,7 +77,7 @@ def _serialize_item(item: Item) -> dict[str, Any]:
     }
 
 
-def _serialize_completion(completion: Tick) -> dict[str, Any]:
+def _serialize_completion(completion: ItemCompletion) -> dict[str, Any]:
     return {
         "id": str(completion.pk),
         "result": completion.result,

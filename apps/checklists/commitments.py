@@ -35,7 +35,7 @@ def list_open_items(organisation_id: UUID) -> list[DueItem]:
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     """Yield an incident's checklist items that have a due time, with completion time and evidence."""
     queryset = Item.objects.filter(checklist__incident=incident, due_at__isnull=False)
-    items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("ticks__person"))
+    items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("completions__person"))
     closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:
         completed_at, evidence = None, ""

@@ -14,7 +14,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.checklists import events
-from apps.checklists.models import Checklist, Item, Tick
+from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.incidents.models import Incident
@@ -109,7 +109,7 @@ def add_item(
 
 
 @transaction.atomic
-def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evidence: str = "") -> Tick:
+def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evidence: str = "") -> ItemCompletion:
     """Mark an item as done, not applicable or reopened. Raises ForbiddenError or InvalidInputError.
 
     Repeating the current result without a note or evidence is a no-op. A double click therefore records one completion,
@@ -119,14 +119,14 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     may_check_off(by, item).raise_if_denied()
     note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
     evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
-    latest = item.ticks.first()
+    latest = item.completions.first()
     if latest and not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
         return latest
     if latest is None and result == UNDONE and not item.is_closed_externally:
         raise InvalidInputError("This item is already open.", field="result")
     apply_result(item, result)
     item.save(update_fields=["state"])
-    completion = Tick.objects.create(
+    completion = ItemCompletion.objects.create(
         organisation_id=item.organisation_id,
         item=item,
         person=by,
@@ -157,7 +157,7 @@ def close_from_tracker(
     `closed_at` is unknown.
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
-    latest = item.ticks.first()
+    latest = item.completions.first()
     if item.state != OPEN or (latest and (closed_at is None or latest.at >= closed_at)):
         return False
     apply_result(item, result)
@@ -177,7 +177,7 @@ def close_from_tracker(
     return True
 
 
-def _is_duplicate(completion: Tick, by: Person, result: str, note: str, evidence: str) -> bool:
+def _is_duplicate(completion: ItemCompletion, by: Person, result: str, note: str, evidence: str) -> bool:
     """Return True if the new result adds nothing to the latest completion."""
     if completion.result != result:
         return False

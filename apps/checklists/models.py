@@ -67,9 +67,9 @@ class Item(OrganisationRow):
         return self.owner.name if self.owner else getattr(self, "role_name", None) or self.role.replace("-", " ")
 
     @property
-    def latest_completion(self) -> Tick | None:
-        """The completion that determines the state. No query if `ticks` is prefetched."""
-        return next(iter(self.ticks.all()), None)
+    def latest_completion(self) -> ItemCompletion | None:
+        """The completion that determines the state. No query if `completions` is prefetched."""
+        return next(iter(self.completions.all()), None)
 
     @property
     def is_closed_externally(self) -> bool:
@@ -79,10 +79,10 @@ class Item(OrganisationRow):
         )
 
 
-class Tick(OrganisationRow):
+class ItemCompletion(OrganisationRow):
     """Immutable record of a person completing an item, reopening it or marking it not applicable."""
 
-    item = TenantForeignKey(Item, related_name="ticks", on_delete=models.CASCADE)
+    item = TenantForeignKey(Item, related_name="completions", on_delete=models.CASCADE)
     person = TenantForeignKey("accounts.Person", related_name="+")
     result = models.CharField(max_length=16)
     note = models.TextField(blank=True)
@@ -90,6 +90,7 @@ class Tick(OrganisationRow):
     at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
+        db_table = "checklists_tick"
         ordering = ["-at"]
         constraints = [
             models.CheckConstraint(

@@ -76,7 +76,7 @@ def _get_item_or_404(request: Request, item_id: Any) -> Item:
         pk = UUID(str(item_id))
     except ValueError:
         raise NotFoundError("Checklist item not found.")
-    items = Item.objects.select_related("checklist__incident__service").prefetch_related("ticks__person")
+    items = Item.objects.select_related("checklist__incident__service").prefetch_related("completions__person")
     item = filter_visible_to(items.filter(pk=pk), request.person).first()
     if item is None:
         raise NotFoundError("Checklist item not found.")

@@ -20,7 +20,7 @@ class ChatAccount(OrganisationRow):
     team = models.CharField(max_length=80)
     account = models.CharField(max_length=80)
     name = models.CharField(max_length=200)  # chat display name
-    place = models.CharField(max_length=120)  # connection name at the time of linking
+    connection_name = models.CharField(max_length=120, db_column="place")  # connection name at the time of linking
     ticket = models.CharField(max_length=64)
     linked_at = models.DateTimeField(auto_now_add=True)
     expires_at = models.DateTimeField()
@@ -53,34 +53,47 @@ class LiveMessageKind(models.TextChoices):
     INCIDENT = "incident", "Incident status"
 
 
-class LivingNotice(OrganisationRow):
+class LiveMessage(OrganisationRow):
     """Tracks a delivered message that is edited to stay current.
 
-    `shows` is its kind, `said` the fingerprint of its last content, and `look_at` the time of the next check.
+    `kind` is its kind, `content_hash` the fingerprint of its last content, and `next_check_at` the time of the next
+    check.
     """
 
-    notice = TenantOneToOneField("communications.Notice", related_name="living", on_delete=models.CASCADE)
-    shows = models.CharField(max_length=12)
-    said = models.CharField(max_length=64, blank=True)
-    look_at = models.DateTimeField(null=True)  # null: content is final, or can no longer be edited
+    notification = TenantOneToOneField(
+        "communications.Notification", related_name="live_message", on_delete=models.CASCADE, db_column="notice_id"
+    )
+    kind = models.CharField(max_length=12, db_column="shows")
+    content_hash = models.CharField(max_length=64, blank=True, db_column="said")
+    next_check_at = models.DateTimeField(
+        null=True, db_column="look_at"
+    )  # null: content is final, or can no longer be edited
     failures = models.PositiveSmallIntegerField(default=0)
 
     class Meta:
+        db_table = "communications_livingnotice"
         constraints = [
             models.CheckConstraint(
-                condition=Q(shows__in=sorted(LiveMessageKind.values)), name="a_living_notice_shows_a_thing"
+                condition=Q(kind__in=sorted(LiveMessageKind.values)), name="a_living_notice_shows_a_thing"
             )
         ]
-        indexes = [models.Index(fields=["look_at"], name="living_notices_due", condition=Q(look_at__isnull=False))]
+        indexes = [
+            models.Index(fields=["next_check_at"], name="living_notices_due", condition=Q(next_check_at__isnull=False))
+        ]
 
 
-class Loudness(OrganisationRow):
+class MentionPolicy(OrganisationRow):
     """The severities at which an incident thread's first message mentions the whole channel. Default: none."""
 
-    everybody = ArrayField(models.CharField(max_length=4), default=list)  # all members (@channel)
-    present = ArrayField(models.CharField(max_length=4), default=list)  # active members (@here)
+    channel_severities = ArrayField(
+        models.CharField(max_length=4), default=list, db_column="everybody"
+    )  # all members (@channel)
+    here_severities = ArrayField(
+        models.CharField(max_length=4), default=list, db_column="present"
+    )  # active members (@here)
 
     class Meta:
+        db_table = "communications_loudness"
         constraints = [models.UniqueConstraint(fields=["organisation"], name="one_loudness_per_organisation")]
 
 
@@ -96,14 +109,15 @@ class ChatGroup(OrganisationRow):
         constraints = [models.UniqueConstraint(fields=["connection", "role"], name="one_group_per_role_in_a_chat")]
 
 
-class Counterpart(OrganisationRow):
+class LinkedIncident(OrganisationRow):
     """Links an incident to the corresponding incident in an external system, by its reference there."""
 
-    incident = TenantForeignKey("incidents.Incident", related_name="counterparts")
+    incident = TenantForeignKey("incidents.Incident", related_name="linked_incidents")
     connection = TenantForeignKey("providers.Connection", related_name="+")
     reference = models.CharField(max_length=64)
-    named_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    named_at = models.DateTimeField(auto_now=True)
+    linked_by = TenantForeignKey("accounts.Person", null=True, related_name="+", db_column="named_by_id")
+    linked_at = models.DateTimeField(auto_now=True, db_column="named_at")
 
     class Meta:
+        db_table = "communications_counterpart"
         constraints = [models.UniqueConstraint(fields=["incident", "connection"], name="one_counterpart_per_system")]

@@ -19,7 +19,7 @@ class Device(OrganisationRow):
     secret = models.CharField(max_length=40)
     added_at = models.DateTimeField(auto_now_add=True)
     ended_at = models.DateTimeField(null=True)
-    ended_because = models.CharField(max_length=200, blank=True)
+    end_reason = models.CharField(max_length=200, blank=True, db_column="ended_because")
 
     class Meta:
         ordering = ["added_at"]

@@ -11,7 +11,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 class Maintenance(OrganisationRow):
     """Planned maintenance as announced on the status page. Earlier revisions are in the audit log.
 
-    `revision` counts the revisions; `told_revision` is the latest one that subscribers were notified of.
+    `revision` counts the revisions; `notified_revision` is the latest one that subscribers were notified of.
     """
 
     title = models.CharField(max_length=200)
@@ -24,13 +24,15 @@ class Maintenance(OrganisationRow):
     changed_at = models.DateTimeField(auto_now=True)
     cancelled_at = models.DateTimeField(null=True)
     revision = models.PositiveIntegerField(default=1)
-    told_revision = models.PositiveIntegerField(default=0)
+    notified_revision = models.PositiveIntegerField(default=0, db_column="told_revision")
 
     class Meta:
         ordering = ["starts_at"]
         constraints = [models.CheckConstraint(condition=Q(ends_at__gt=F("starts_at")), name="maintenance_has_a_length")]
         indexes = [
-            models.Index(fields=["created_at"], name="maintenance_to_tell", condition=~Q(told_revision=F("revision")))
+            models.Index(
+                fields=["created_at"], name="maintenance_to_tell", condition=~Q(notified_revision=F("revision"))
+            )
         ]
 
     def __str__(self) -> str:
@@ -45,23 +47,27 @@ class Maintenance(OrganisationRow):
         return "under_way" if now < self.ends_at else "over"
 
 
-class MaintenancePart(OrganisationRow):
+class MaintenanceComponent(OrganisationRow):
     """A status page component affected by planned maintenance."""
 
-    maintenance = TenantForeignKey(Maintenance, on_delete=models.CASCADE, related_name="parts")
+    maintenance = TenantForeignKey(Maintenance, on_delete=models.CASCADE, related_name="components")
     component = TenantForeignKey("communications.Component", on_delete=models.CASCADE, related_name="+")
 
     class Meta:
+        db_table = "communications_maintenancepart"
         constraints = [
             models.UniqueConstraint(fields=["maintenance", "component"], name="maintenance_touches_a_part_once")
         ]
 
 
-class WaitingMaintenance(OrganisationRow):
+class PendingMaintenance(OrganisationRow):
     """A new or revised maintenance announcement that is pending approval. Immutable."""
 
-    question = TenantOneToOneField("approvals.Question", related_name="+")
+    approval_request = TenantOneToOneField("approvals.ApprovalRequest", related_name="+", db_column="question_id")
     maintenance = TenantForeignKey(Maintenance, null=True, related_name="+")  # the one being revised
     author = TenantForeignKey("accounts.Person", related_name="+")
-    given = models.JSONField()
+    fields = models.JSONField(db_column="given")
     created_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        db_table = "communications_waitingmaintenance"

@@ -6,9 +6,16 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from apps.communications.chat_models import ChatAccount, ChatGroup, Counterpart, LiveMessageKind, LivingNotice, Loudness
+from apps.communications.chat_models import (
+    ChatAccount,
+    ChatGroup,
+    LinkedIncident,
+    LiveMessage,
+    LiveMessageKind,
+    MentionPolicy,
+)
 from apps.communications.device_models import Device
-from apps.communications.maintenance_models import Maintenance, MaintenancePart, WaitingMaintenance
+from apps.communications.maintenance_models import Maintenance, MaintenanceComponent, PendingMaintenance
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
@@ -17,23 +24,23 @@ __all__ = [
     "ChatAccount",
     "ChatGroup",
     "Component",
-    "Counterpart",
     "Device",
     "Link",
+    "LinkedIncident",
+    "LiveMessage",
     "LiveMessageKind",
-    "LivingNotice",
-    "Loudness",
     "Maintenance",
-    "MaintenancePart",
-    "Notice",
+    "MaintenanceComponent",
+    "MentionPolicy",
+    "Notification",
+    "PendingMaintenance",
+    "PendingUpdate",
     "PersonalChannel",
-    "PublicSilence",
+    "PublicUpdateWaiver",
     "Route",
     "RouteTiming",
     "StatusPage",
     "Update",
-    "WaitingMaintenance",
-    "WaitingUpdate",
 ]
 
 
@@ -47,7 +54,9 @@ class Update(OrganisationRow):
     author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     next_update_at = models.DateTimeField(null=True)
-    question = TenantOneToOneField("approvals.Question", null=True, related_name="+")  # prior approval, if any
+    approval_request = TenantOneToOneField(
+        "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
+    )  # prior approval, if any
     routed_at = models.DateTimeField(null=True)  # when it was queued for all matching routes
     mailed_at = models.DateTimeField(null=True)  # when queued for subscribers
     corrected_at = models.DateTimeField(null=True)  # the original text is in the audit log
@@ -71,11 +80,11 @@ class Update(OrganisationRow):
         return str(IncidentState(self.phase).label)
 
 
-class WaitingUpdate(OrganisationRow):
+class PendingUpdate(OrganisationRow):
     """An external update whose exact text is pending approval. Immutable; once posted it becomes an Update."""
 
     incident = TenantForeignKey("incidents.Incident", related_name="+")
-    question = TenantOneToOneField("approvals.Question", related_name="+")
+    approval_request = TenantOneToOneField("approvals.ApprovalRequest", related_name="+", db_column="question_id")
     author = TenantForeignKey("accounts.Person", related_name="+")
     audience = models.CharField(max_length=12)
     phase = models.CharField(max_length=16)
@@ -85,6 +94,7 @@ class WaitingUpdate(OrganisationRow):
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
+        db_table = "communications_waitingupdate"
         ordering = ["created_at"]
         constraints = [
             models.CheckConstraint(
@@ -107,13 +117,16 @@ class WaitingUpdate(OrganisationRow):
         return str(IncidentState(self.phase).label)
 
 
-class PublicSilence(OrganisationRow):
+class PublicUpdateWaiver(OrganisationRow):
     """A decision not to publish an incident, which stops the reminders to post a public update."""
 
-    incident = TenantOneToOneField("incidents.Incident", related_name="public_silence")
+    incident = TenantOneToOneField("incidents.Incident", related_name="public_update_waiver")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
     reason = models.CharField(max_length=300)
     created_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        db_table = "communications_publicsilence"
 
 
 class Link(OrganisationRow):
@@ -146,7 +159,7 @@ class StatusPage(OrganisationRow):
     """An organisation's public status page. Closed by default."""
 
     open = models.BooleanField(default=False)
-    words = models.TextField(blank=True)
+    intro = models.TextField(blank=True, db_column="words")
     mail = TenantForeignKey("providers.Connection", null=True, related_name="+")  # sends subscriber emails
     changed_at = models.DateTimeField(auto_now=True)
 
@@ -180,7 +193,7 @@ class Route(OrganisationRow):
     audience = models.CharField(max_length=12)
     connection = TenantForeignKey("providers.Connection", related_name="+")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # for email
-    moment = models.CharField(max_length=12, choices=RouteTiming, default=RouteTiming.AT_ONCE)
+    timing = models.CharField(max_length=12, choices=RouteTiming, default=RouteTiming.AT_ONCE, db_column="moment")
     only_visible = models.BooleanField(default=False)  # customer-visible incidents only
     service = TenantForeignKey("deployments.Service", null=True, related_name="+")
     client = TenantForeignKey("incidents.Client", null=True, related_name="+")  # only incidents affecting it
@@ -214,7 +227,7 @@ class PersonalChannel(models.TextChoices):
 TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
 
 
-class Notice(OrganisationRow):
+class Notification(OrganisationRow):
     """An outbox message. Delivery is at least once, with a marker for detecting duplicates.
 
     A message to one `person` is sent through a connection or, without one, by the portal's email backend or to their
@@ -223,21 +236,25 @@ class Notice(OrganisationRow):
 
     connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    way = models.CharField(max_length=8, choices=PersonalChannel, blank=True, db_default="")
+    delivery_channel = models.CharField(
+        max_length=8, choices=PersonalChannel, blank=True, db_default="", db_column="way"
+    )
     device = TenantForeignKey(Device, null=True, related_name="+")
-    rings = models.BooleanField(default=False, db_default=False)  # ignores quiet hours
-    leads_to = models.CharField(max_length=300, blank=True, db_default="")  # link target
+    urgent = models.BooleanField(default=False, db_default=False, db_column="rings")  # ignores quiet hours
+    link_url = models.CharField(max_length=300, blank=True, db_default="", db_column="leads_to")  # link target
     shown_at = models.DateTimeField(null=True)  # on the device
     opened_at = models.DateTimeField(null=True)  # when the recipient clicked it
-    incident = TenantForeignKey("incidents.Incident", null=True, related_name="notices")
-    question = TenantForeignKey("approvals.Question", null=True, related_name="notices")
-    route = TenantForeignKey(Route, null=True, related_name="notices")
-    update = TenantForeignKey(Update, null=True, related_name="notices")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="notifications")
+    approval_request = TenantForeignKey(
+        "approvals.ApprovalRequest", null=True, related_name="notifications", db_column="question_id"
+    )
+    route = TenantForeignKey(Route, null=True, related_name="notifications")
+    update = TenantForeignKey(Update, null=True, related_name="notifications")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # in chat: sole viewers
     # Number of subscriber recipients, whose email addresses are deleted once delivery is final. `leaving` holds each
     # one's unsubscribe URL.
     subscribers = models.PositiveSmallIntegerField(default=0)
-    leaving = ArrayField(models.CharField(max_length=300), default=list)
+    unsubscribe_urls = ArrayField(models.CharField(max_length=300), default=list, db_column="leaving")
     subject = models.CharField(max_length=200, blank=True)
     reason = models.CharField(max_length=120)
     channel = models.CharField(max_length=120, blank=True)
@@ -254,6 +271,7 @@ class Notice(OrganisationRow):
     external_url = models.URLField(max_length=500, blank=True, db_default="")  # permalink at the provider
 
     class Meta:
+        db_table = "communications_notice"
         constraints = [
             models.UniqueConstraint(fields=["organisation", "reason", "connection"], name="one_notice_per_reason"),
             models.CheckConstraint(
@@ -261,15 +279,15 @@ class Notice(OrganisationRow):
                 name="a_notice_has_a_known_state",
             ),
             models.UniqueConstraint(
-                fields=["organisation", "reason", "person", "way", "device"],
+                fields=["organisation", "reason", "person", "delivery_channel", "device"],
                 condition=Q(connection=None),
                 nulls_distinct=False,
                 name="a_person_is_told_once_by_each_way",
             ),
             models.CheckConstraint(
                 condition=Q(connection__isnull=False)
-                | Q(person__isnull=False, way=PersonalChannel.MAIL, device=None)
-                | Q(person__isnull=False, way=PersonalChannel.PHONE, device__isnull=False),
+                | Q(person__isnull=False, delivery_channel=PersonalChannel.MAIL, device=None)
+                | Q(person__isnull=False, delivery_channel=PersonalChannel.PHONE, device__isnull=False),
                 name="a_notice_has_a_way",
             ),
         ]
@@ -290,21 +308,21 @@ class Notice(OrganisationRow):
 class Subscription(OrganisationRow):
     """A double opt-in email subscription to all public updates, or to one incident's updates."""
 
-    address = models.CharField(max_length=254)
+    email = models.CharField(max_length=254, db_column="address")
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="subscriptions")  # single incident
     # Stakeholder updates go only to subscribers who used a stakeholder link or have an account.
     link = TenantForeignKey(Link, null=True, related_name="+")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    asked_at = models.DateTimeField()
+    requested_at = models.DateTimeField(db_column="asked_at")
     confirmed_at = models.DateTimeField(null=True)
     paused_at = models.DateTimeField(null=True)
-    paused_because = models.CharField(max_length=200, blank=True)
+    pause_reason = models.CharField(max_length=200, blank=True, db_column="paused_because")
 
     class Meta:
-        ordering = ["address"]
+        ordering = ["email"]
         constraints = [
             models.UniqueConstraint(
-                fields=["organisation", "address", "incident"],
+                fields=["organisation", "email", "incident"],
                 nulls_distinct=False,
                 name="one_subscription_per_address",
             ),
@@ -322,21 +340,23 @@ class Subscription(OrganisationRow):
         return "paused" if self.paused_at else "heard"
 
 
-class ChosenPart(OrganisationRow):
+class SubscribedComponent(OrganisationRow):
     """A component that a subscriber has selected. A subscriber with no selection follows all components."""
 
-    subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="parts")
+    subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="components")
     component = TenantForeignKey(Component, on_delete=models.CASCADE, related_name="+")
 
     class Meta:
+        db_table = "communications_chosenpart"
         constraints = [models.UniqueConstraint(fields=["subscription", "component"], name="a_part_is_chosen_once")]
 
 
-class Heard(OrganisationRow):
+class NotifiedIncident(OrganisationRow):
     """Records that a subscriber was emailed about an incident, so that they also get its resolution."""
 
     subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
     incident = TenantForeignKey("incidents.Incident", related_name="+")
 
     class Meta:
+        db_table = "communications_heard"
         constraints = [models.UniqueConstraint(fields=["subscription", "incident"], name="heard_of_it_once")]

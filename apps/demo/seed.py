@@ -29,7 +29,7 @@ from apps.demo.profile_data import TEAM_PROFILES
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.deployments import lifecycle
-from apps.deployments.models import Environment, Part
+from apps.deployments.models import Environment, ServiceComponent
 from apps.detection import alert_rules, watches
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -126,7 +126,7 @@ def _grant_restore_approval(people: Mapping[str, Person]) -> None:
     """If the team has no CTO, grant the permission to approve restores to the equivalent role."""
     if role_slug := next((slug for slug in CTO_FALLBACK_ROLES if slug in people and "cto" not in people), ""):
         role = people[role_slug].roles.get()
-        permissions = [*role.rights, APPROVE_RESTORES]
+        permissions = [*role.permission_codes, APPROVE_RESTORES]
         changes.change_role(role, name=role.name, duties=role.duties, rights=permissions, by=SYSTEM)
 
 
@@ -226,7 +226,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
         externally_visible=True,
         affected_users_percent=65,
         parts=list(
-            Part.objects.filter(
+            ServiceComponent.objects.filter(
                 service=environment.service, name__in=TEAM_PROFILES["motion-mavericks"].affected_components
             )
         ),
@@ -278,7 +278,7 @@ def _get_version_at(environment: Environment, timestamp: datetime) -> str:
 def _update_team(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
     connections.update_connections(team, organisation, simulator_info)
     _create_approval_rules(organisation)
-    if not organisation.holidays_of:  # an older demo without team profiles
+    if not organisation.holiday_region:  # an older demo without team profiles
         team_profiles.backfill_profile(organisation)
     path = simulator_info["site"]["organisations"][organisation.slug]["objects"]["path"]
     base_url = simulator_info["site"]["base_url"]

@@ -112,14 +112,14 @@ def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str
         fields = dict(row)
         lifecycle.register_deployment(fields.pop("environment"), by=import_request.by, **fields)
     environment_ids = {row["environment"].pk for row in rows}
-    Environment.objects.filter(pk__in=environment_ids).update(look_at=None)  # poll immediately
+    Environment.objects.filter(pk__in=environment_ids).update(next_poll_at=None)  # poll immediately
     return "Mark successful deployments as known good to use them as rollback targets."
 
 
 def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:
     """Yield the registered deployments in the import format, newest first."""
     deployments = Deployment.objects.filter(
-        environment__in=list_registrable_environments(import_request.by), found=False
+        environment__in=list_registrable_environments(import_request.by), discovered=False
     )
     for deployment in deployments.select_related("service", "environment").order_by("-deployed_at", "pk"):
         yield {

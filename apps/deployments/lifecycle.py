@@ -12,7 +12,7 @@ from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.matching import is_production
 from apps.deployments import events, permissions, validation
@@ -165,8 +165,8 @@ def change_environment(
     if role_changes := _set_roles(environment, connections or {}):
         changes += role_changes
         if environment.desired_id and "hosting" in (connections or {}):  # the former host reported that rollout
-            environment.desired, environment.stuck_reason, environment.host_says = None, "", {}
-            environment.save(update_fields=["desired", "stuck_reason", "host_says"])
+            environment.desired, environment.stuck_reason, environment.host_report = None, "", {}
+            environment.save(update_fields=["desired", "stuck_reason", "host_report"])
     if role_changes or kind_changed:
         record_production_accounts(environment)
         sync_blocked_connections(environment.organisation_id)
@@ -253,15 +253,15 @@ def _upsert_deployment(environment: Environment, reference: str, fields: Mapping
         deployment.save(force_insert=True)
         return deployment
     is_redeployment = environment.live_id != existing.pk and fields["deployed_at"] > existing.deployed_at
-    if not existing.found and not is_redeployment:
+    if not existing.discovered and not is_redeployment:
         raise ApplicationError(
             f"Deployment {reference} is already registered in {environment}. Nothing was changed.",
             code="already_there",
         )
-    if existing.found:  # discovered by polling, so the registration supplies its details
+    if existing.discovered:  # discovered by polling, so the registration supplies its details
         for name, value in fields.items():
             setattr(existing, name, value)
-    existing.found, existing.environment = False, environment
+    existing.discovered, existing.environment = False, environment
     existing.save()
     return existing
 
@@ -282,8 +282,8 @@ def _set_good(deployment: Deployment, *, good: bool, by: Person, reason: str) ->
     permissions.may_register(by, deployment).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=500)
     deployment.good = good
-    deployment.taken_back_by = "" if good else deployment.taken_back_by
-    deployment.save(update_fields=["good", "taken_back_by"])
+    deployment.rolled_back_by = "" if good else deployment.rolled_back_by
+    deployment.save(update_fields=["good", "rolled_back_by"])
     event_kind = events.MARKED_GOOD if good else events.MARKED_UNFIT
     record_event(
         event_kind, deployment, by=by, version=deployment.version, service=deployment.service.name, reason=reason
@@ -314,7 +314,7 @@ def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
 
 
 def _set_kind_and_void_requests(
-    environment: Environment, kind: str, open_requests: Sequence[Question], by: Actor
+    environment: Environment, kind: str, open_requests: Sequence[ApprovalRequest], by: Actor
 ) -> str:
     """Set the kind without saving, void the open approval requests and return a description of the change."""
     description = f"kind changed from {environment.kind} to {kind}"
@@ -326,9 +326,11 @@ def _set_kind_and_void_requests(
     return description
 
 
-def _lock_open_requests(environment: Environment) -> list[Question]:
+def _lock_open_requests(environment: Environment) -> list[ApprovalRequest]:
     """Lock the environment's open rule-based approval requests, whose approvers may depend on its kind."""
-    open_requests = Question.objects.filter(environment_id=environment.pk, state="open", rule__has_key="decided_by")
+    open_requests = ApprovalRequest.objects.filter(
+        environment_id=environment.pk, state="open", rule__has_key="decided_by"
+    )
     return list(open_requests.select_for_update(of=("self",)).order_by("pk"))
 
 

@@ -63,15 +63,16 @@ class Service(OrganisationRow):
         return self.name
 
 
-class Part(OrganisationRow):
+class ServiceComponent(OrganisationRow):
     """A named component of a service, such as "Share links". Retired components remain for past incidents."""
 
-    service = TenantForeignKey(Service, related_name="parts")
+    service = TenantForeignKey(Service, related_name="components")
     name = models.CharField(max_length=120)
     position = models.PositiveSmallIntegerField(default=1)
     retired = models.BooleanField(default=False)
 
     class Meta:
+        db_table = "deployments_part"
         constraints = [models.UniqueConstraint(fields=["service", "name"], name="one_part_per_name")]
         ordering = ["position", "name"]
 
@@ -80,24 +81,26 @@ class Part(OrganisationRow):
 
 
 class Dependency(OrganisationRow):
-    """A service's dependency: another service in the portal (`own`), or an external one with a status URL."""
+    """A dependency of a service: an `internal_service` in the portal, or an external one with a status URL."""
 
     service = TenantForeignKey(Service, related_name="dependencies", on_delete=models.CASCADE)
     purpose = models.CharField(max_length=60, blank=True)
-    own = TenantForeignKey(Service, null=True, related_name="dependents", on_delete=models.CASCADE)
+    internal_service = TenantForeignKey(
+        Service, null=True, related_name="dependents", on_delete=models.CASCADE, db_column="own_id"
+    )
     name = models.CharField(max_length=120, blank=True)
     status_url = models.URLField(max_length=500, blank=True)
     position = models.PositiveSmallIntegerField(default=1)
 
     class Meta:
         constraints = [
-            models.CheckConstraint(condition=Q(own=None) ^ Q(name=""), name="a_dependency_is_one_thing"),
-            models.CheckConstraint(condition=~Q(own=F("service")), name="no_service_depends_on_itself"),
+            models.CheckConstraint(condition=Q(internal_service=None) ^ Q(name=""), name="a_dependency_is_one_thing"),
+            models.CheckConstraint(condition=~Q(internal_service=F("service")), name="no_service_depends_on_itself"),
         ]
         ordering = ["position"]
 
     def __str__(self) -> str:
-        return self.own.name if self.own else self.name
+        return self.internal_service.name if self.internal_service else self.name
 
 
 class Environment(OrganisationRow):
@@ -105,10 +108,10 @@ class Environment(OrganisationRow):
 
     - `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
     - `probe` configures the external probe: {"paths": [...], "every_seconds": 10}.
-    - `host_says` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
+    - `host_report` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
       "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
-    - `address_says` is the version last read from the public URL: {"at", "version"}.
-    - `live` is derived from both and from registrations. `live_by` names its source (host, address, run or
+    - `url_report` is the version last read from the public URL: {"at", "version"}.
+    - `live` is derived from both and from registrations. `live_source` names its source (host, address, run or
       registration), and `live_seen_at` is when that source last confirmed it.
     - `desired` is the release being rolled out, until the rollout completes or is undone. `stuck_reason` is set while
       the rollout is stuck.
@@ -123,14 +126,20 @@ class Environment(OrganisationRow):
     error_limit_percent = models.FloatField(default=1.0)
     live = TenantForeignKey("Deployment", null=True, related_name="+")
     live_since = models.DateTimeField(null=True)
-    live_by = models.CharField(max_length=20, blank=True, default="", db_default="")
+    live_source = models.CharField(max_length=20, blank=True, default="", db_default="", db_column="live_by")
     live_seen_at = models.DateTimeField(null=True)
     desired = TenantForeignKey("Deployment", null=True, related_name="+")
     stuck_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
-    host_says = models.JSONField(default=dict, blank=True)
-    address_says = models.JSONField(default=dict, blank=True, db_default=models.Value({}, models.JSONField()))
-    look_at = models.DateTimeField(null=True)  # next poll for the live release; null: as soon as possible
-    targets_at = models.DateTimeField(null=True)  # next poll for rollback targets; null as above
+    host_report = models.JSONField(default=dict, blank=True, db_column="host_says")
+    url_report = models.JSONField(
+        default=dict, blank=True, db_default=models.Value({}, models.JSONField()), db_column="address_says"
+    )
+    next_poll_at = models.DateTimeField(
+        null=True, db_column="look_at"
+    )  # next poll for the live release; null: as soon as possible
+    next_targets_poll_at = models.DateTimeField(
+        null=True, db_column="targets_at"
+    )  # next poll for rollback targets; null as above
     created_at = models.DateTimeField(auto_now_add=True)
 
     objects = VisibleQuerySet.as_manager()
@@ -194,7 +203,7 @@ class EnvironmentConnection(OrganisationRow):
         indexes = [models.Index(fields=["connection", "id"], name="uses_of_a_connection")]
 
 
-class ProductionPlace(OrganisationRow):
+class ProductionAccount(OrganisationRow):
     """Provider accounts that production has used. They count as production until two people release them.
 
     `accounts` is what the connection acted on at the time, in the format of `Account.as_json`.
@@ -208,6 +217,7 @@ class ProductionPlace(OrganisationRow):
     released_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
 
     class Meta:
+        db_table = "deployments_productionplace"
         constraints = [
             models.UniqueConstraint(fields=["environment", "connection", "accounts"], name="a_place_is_remembered_once")
         ]
@@ -240,10 +250,14 @@ class Deployment(OrganisationRow):
     checked_at = models.DateTimeField(null=True)
     usable = models.BooleanField(null=True)
     usable_reason = models.CharField(max_length=300, blank=True)
-    taken_back_by = models.CharField(max_length=100, blank=True, default="", db_default="")  # RB-7 because of INC-12
+    rolled_back_by = models.CharField(
+        max_length=100, blank=True, default="", db_default="", db_column="taken_back_by"
+    )  # RB-7 because of INC-12
     served_at = models.DateTimeField(null=True)  # first time live here; null if never observed live
     went_live_at = models.DateTimeField(null=True)  # latest time that it went live
-    found = models.BooleanField(default=False, db_default=False)  # discovered by polling; not yet registered
+    discovered = models.BooleanField(
+        default=False, db_default=False, db_column="found"
+    )  # discovered by polling; not yet registered
     created_at = models.DateTimeField(auto_now_add=True)
 
     objects = VisibleQuerySet.as_manager()
@@ -280,10 +294,10 @@ class Pin(OrganisationRow):
         ]
 
 
-class Occupancy(OrganisationRow):
+class Reservation(OrganisationRow):
     """A temporary exclusive reservation of an environment, e.g. for a client review, a hotfix or a drill."""
 
-    environment = TenantForeignKey(Environment, related_name="occupancies", on_delete=models.CASCADE)
+    environment = TenantForeignKey(Environment, related_name="reservations", on_delete=models.CASCADE)
     person = TenantForeignKey("accounts.Person", related_name="+")
     reason = models.CharField(max_length=200)
     since = models.DateTimeField(auto_now_add=True)
@@ -291,6 +305,7 @@ class Occupancy(OrganisationRow):
     released_at = models.DateTimeField(null=True)
 
     class Meta:
+        db_table = "deployments_occupancy"
         constraints = [
             models.UniqueConstraint(
                 fields=["environment"], condition=Q(released_at=None), name="one_occupancy_at_a_time"
@@ -321,14 +336,16 @@ class ReleaseWindow(OrganisationRow):
 class FreezeSwitch(OrganisationRow):
     """An environment's kill switch. The row always exists, so that each intent to act can lock it.
 
-    Only freeze operations write it. `held` lists the connections that act on accounts frozen through another
-    environment; nothing is sent through them.
+    Only freeze operations write it. `frozen_connections` lists the connections that act on accounts frozen through
+    another environment; nothing is sent through them.
     """
 
     environment = TenantOneToOneField(Environment, on_delete=models.CASCADE, related_name="freeze_switch")
     frozen = models.BooleanField(default=False)
     generation = models.BigIntegerField(default=0)
-    held = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # connection ids
+    frozen_connections = models.JSONField(
+        default=list, db_default=models.Value([], models.JSONField()), db_column="held"
+    )  # connection ids
 
 
 class Freeze(OrganisationRow):
@@ -343,8 +360,10 @@ class Freeze(OrganisationRow):
     created_at = models.DateTimeField(auto_now_add=True)
     lifted_at = models.DateTimeField(null=True)
     lifted_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    question = TenantForeignKey("approvals.Question", null=True, related_name="+")
-    together = models.UUIDField(null=True)  # shared by all rows of a global freeze
+    approval_request = TenantForeignKey(
+        "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
+    )
+    group_id = models.UUIDField(null=True, db_column="together")  # shared by all rows of a global freeze
     also_holds: frozenset[str] = frozenset()  # blocked outside its scope; set by `attach_shared_connections`
 
     objects = FreezeQuerySet.as_manager()

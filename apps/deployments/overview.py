@@ -48,7 +48,7 @@ def get_production_environments(organisation: Any, visibility: Visibility = FULL
     environments = (
         filter_by_visibility(production, visibility).select_related("service").order_by("service__name", "name", "pk")
     )
-    return environments.defer("host_says", "address_says", "serving", "service__description")
+    return environments.defer("host_report", "url_report", "serving", "service__description")
 
 
 def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
@@ -76,7 +76,7 @@ def _build_rollback_target_subquery() -> Coalesce:
     order and stop at the first match, regardless of the number of releases.
     """
     candidates = Deployment.objects.filter(
-        environment=OuterRef("pk"), good=True, taken_back_by="", deployed_at__lt=OuterRef("live__deployed_at")
+        environment=OuterRef("pk"), good=True, rolled_back_by="", deployed_at__lt=OuterRef("live__deployed_at")
     )
     newest_first = candidates.exclude(pk=OuterRef("live_id")).order_by("-deployed_at").values("pk")
     return Coalesce(Subquery(newest_first.exclude(usable=False)[:1]), Subquery(newest_first[:1]))
@@ -85,7 +85,7 @@ def _build_rollback_target_subquery() -> Coalesce:
 def _build_summary(environment: Any, rollback_target: Deployment | None) -> ProductionSummary:
     hosting_connections = [link.connection for link in environment.connections.all() if link.role == "hosting"]
     # A stuck upgrade is rolled back to the release that is still serving, if that is known good.
-    if environment.stuck_upgrade and environment.live.good and not environment.live.taken_back_by:
+    if environment.stuck_upgrade and environment.live.good and not environment.live.rolled_back_by:
         rollback_target = environment.live
     return ProductionSummary(
         environment=environment,

@@ -16,7 +16,7 @@ from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.rest_api.problems import RateLimitError
 from apps.deployments import events, permissions, validation
-from apps.deployments.models import Environment, Occupancy
+from apps.deployments.models import Environment, Reservation
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.timeline.models import Event
@@ -25,27 +25,27 @@ MAX_DURATION = timedelta(days=30)
 REQUEST_COOLDOWN = timedelta(minutes=5)
 
 
-def get_active_reservation(environment: Environment, now: datetime | None = None) -> Occupancy | None:
+def get_active_reservation(environment: Environment, now: datetime | None = None) -> Reservation | None:
     """Return the environment's current reservation, or None. Expired reservations are ignored."""
     return get_active_reservations([environment], now).get(environment.pk)
 
 
-def get_active_reservations(environments: Iterable[Environment], now: datetime | None = None) -> dict[Any, Occupancy]:
+def get_active_reservations(environments: Iterable[Environment], now: datetime | None = None) -> dict[Any, Reservation]:
     """Map environment ids to their current reservations. One query."""
-    active = Occupancy.objects.filter(environment__in=environments, released_at=None, until__gt=now or timezone.now())
+    active = Reservation.objects.filter(environment__in=environments, released_at=None, until__gt=now or timezone.now())
     return {
         reservation.environment_id: reservation
         for reservation in active.select_related("person", "environment__service")
     }
 
 
-def may_release(by: Person, reservation: Occupancy) -> PermissionResult:
+def may_release(by: Person, reservation: Reservation) -> PermissionResult:
     """Check whether `by` may release the reservation: its holder or an administrator."""
     return ALLOWED if reservation.person_id == by.pk else may(by, ADMINISTER, reservation)
 
 
 @transaction.atomic
-def reserve(environment: Environment, *, by: Person, reason: str, until: datetime) -> Occupancy:
+def reserve(environment: Environment, *, by: Person, reason: str, until: datetime) -> Reservation:
     """Reserve a non-production environment. Reserving it again updates the reason and the end time.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError naming the current holder.
@@ -58,7 +58,7 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
     if not now < until <= now + MAX_DURATION:
         raise InvalidInputError("Enter an end time within the next 30 days.", field="until")
     reason = validation.clean_text(reason, "reason", limit=200)
-    unreleased = Occupancy.objects.filter(environment=environment, released_at=None)
+    unreleased = Reservation.objects.filter(environment=environment, released_at=None)
     unreleased.filter(until__lte=now).update(released_at=F("until"))
     reservation = unreleased.select_related("person").first()
     if reservation and reservation.person_id != by.pk:
@@ -68,7 +68,7 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
             "changed. You can request the environment from them.",
             code="in_use",
         )
-    reservation = reservation or Occupancy(
+    reservation = reservation or Reservation(
         organisation_id=environment.organisation_id, environment=environment, person=by
     )
     reservation.reason, reservation.until = reason, until
@@ -85,10 +85,12 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
 
 
 @transaction.atomic
-def release(reservation: Occupancy, *, by: Person) -> Occupancy:
+def release(reservation: Reservation, *, by: Person) -> Reservation:
     """Release a reservation. Idempotent. Raises ForbiddenError."""
     reservation = (
-        Occupancy.objects.select_for_update(of=("self",)).select_related("environment__service").get(pk=reservation.pk)
+        Reservation.objects.select_for_update(of=("self",))
+        .select_related("environment__service")
+        .get(pk=reservation.pk)
     )
     may_release(by, reservation).raise_if_denied()
     if reservation.released_at is None:
@@ -99,7 +101,7 @@ def release(reservation: Occupancy, *, by: Person) -> Occupancy:
 
 
 @transaction.atomic
-def request_from_holder(environment: Environment, *, by: Person, reason: str) -> Occupancy:
+def request_from_holder(environment: Environment, *, by: Person, reason: str) -> Reservation:
     """Ask the current holder to release the environment. They are notified by chat and email.
 
     Raises ForbiddenError, InvalidInputError, ApplicationError if it is not reserved, or a rate limit error.

@@ -12,7 +12,7 @@ from django.db import transaction
 from apps.accounts.actors import Actor
 from apps.accounts.visibility import can_see
 from apps.deployments import events, permissions, validation
-from apps.deployments.models import Dependency, Part, Service
+from apps.deployments.models import Dependency, Service, ServiceComponent
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import InvalidInputError
 
@@ -52,15 +52,19 @@ def parse_dependency(line: str, services: Mapping[str, Service]) -> DependencySp
     )
 
 
-def list_components(service: Service) -> list[Part]:
+def list_components(service: Service) -> list[ServiceComponent]:
     """Return the service's active components in display order."""
-    return list(service.parts.filter(retired=False))
+    return list(service.components.filter(retired=False))
 
 
 def list_dependencies(service: Service, person: Actor) -> list[Dependency]:
     """Return the service's dependencies, omitting portal services that `person` cannot see."""
-    dependencies = service.dependencies.select_related("own")
-    return [dependency for dependency in dependencies if dependency.own is None or can_see(person, dependency.own)]
+    dependencies = service.dependencies.select_related("internal_service")
+    return [
+        dependency
+        for dependency in dependencies
+        if dependency.internal_service is None or can_see(person, dependency.internal_service)
+    ]
 
 
 @transaction.atomic
@@ -124,9 +128,9 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
         raise InvalidInputError(f"A service can have at most {MAX_ITEMS} components.", field="parts")
     if [str(part) for part in list_components(service)] == list(names):
         return False
-    service.parts.exclude(name__in=names).update(retired=True)
+    service.components.exclude(name__in=names).update(retired=True)
     for position, name in enumerate(names, start=1):
-        Part.objects.update_or_create(
+        ServiceComponent.objects.update_or_create(
             service=service,
             name=name,
             defaults={"organisation_id": service.organisation_id, "position": position, "retired": False},
@@ -150,7 +154,7 @@ def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Act
 
 
 def _get_comparison_key(dependency: Dependency) -> tuple[Any, ...]:
-    return dependency.purpose, dependency.own_id, dependency.name, dependency.status_url
+    return dependency.purpose, dependency.internal_service_id, dependency.name, dependency.status_url
 
 
 def _build_dependency(service: Service, spec: DependencySpec, position: int) -> Dependency:
@@ -162,7 +166,7 @@ def _build_dependency(service: Service, spec: DependencySpec, position: int) -> 
         organisation_id=service.organisation_id,
         service=service,
         purpose=validation.clean_text(spec.purpose, "dependencies", limit=60, required=False),
-        own=spec.service,
+        internal_service=spec.service,
         name="" if spec.service else validation.clean_name(spec.name, "dependencies", limit=120),
         status_url=validation.clean_text(spec.status_url, "dependencies", limit=500, required=False),
         position=position,

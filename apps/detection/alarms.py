@@ -8,7 +8,7 @@ from django.db import connection, transaction
 
 from apps.deployments.models import Environment
 from apps.detection import events
-from apps.detection.models import Alarm, UserReport
+from apps.detection.models import IncidentDetection, UserReport
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -66,16 +66,16 @@ def raise_alarm(
 
 def _upsert_alarm(incident: Incident, description: str, severity: str) -> None:
     """Store one alarm per incident. On-call is paged again only if the severity increases."""
-    alarm, created = Alarm.objects.get_or_create(
+    alarm, created = IncidentDetection.objects.get_or_create(
         organisation_id=incident.organisation_id,
         incident=incident,
-        defaults={"told": description[:500], "severity": severity},
+        defaults={"description": description[:500], "severity": severity},
     )
     if created:
         record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)
     elif severity < alarm.severity:
         alarm.severity = severity
-        alarm.told = description[:500]
+        alarm.description = description[:500]
         alarm.raised_at = database_now()  # only recently raised alarms page on-call
-        alarm.save(update_fields=["severity", "told", "raised_at"])
+        alarm.save(update_fields=["severity", "description", "raised_at"])
         record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)

@@ -72,7 +72,7 @@ class _Batch:
     def __init__(self, connection: Connection, keys: Iterable[str]) -> None:
         self.connection = connection
         rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer("labels")
-        newest_rows = rows.order_by("key", "-told_at").distinct("key").prefetch_related("incident")
+        newest_rows = rows.order_by("key", "-received_at").distinct("key").prefetch_related("incident")
         self.stored = {row.key: row for row in newest_rows}
         self.new_rows: list[Alert] = []
         self.changed_rows: list[Alert] = []

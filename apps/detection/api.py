@@ -21,7 +21,7 @@ from apps.detection import (
     verdicts,
     watches,
 )
-from apps.detection.models import Alarm, AlertRule, UserReport, Watch
+from apps.detection.models import AlertRule, IncidentDetection, UserReport, Watch
 from apps.detection.trigger import MODE_LABELS
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
@@ -211,7 +211,7 @@ def create_user_report(request: Request, body: NewUserReport) -> Status:
 def list_alarms(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Newest first. `right` is true for a real problem, false for a false positive, and null until reviewed."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    alarms = filter_visible_to(Alarm.objects.select_related("incident"), request.actor)
+    alarms = filter_visible_to(IncidentDetection.objects.select_related("incident"), request.actor)
     return rest_api.paginate(request, alarms, order="-raised_at", render=_serialize_alarm)
 
 
@@ -263,11 +263,11 @@ def _serialize_report(report: UserReport) -> dict[str, Any]:
     }
 
 
-def _serialize_alarm(alarm: Alarm) -> dict[str, Any]:
+def _serialize_alarm(alarm: IncidentDetection) -> dict[str, Any]:
     return {
         "incident": str(alarm.incident_id),
-        "told": alarm.told,
+        "told": alarm.description,
         "severity": alarm.severity,
         "raised_at": alarm.raised_at,
-        "right": alarm.right,
+        "right": alarm.confirmed,
     }

@@ -1,4 +1,4 @@
-"""Finds who could have caused an automatic proposal (`Question.involved`).
+"""Finds who could have caused an automatic proposal (`ApprovalRequest.involved`).
 
 Their approval counts only together with that of a person who was not involved.
 """
@@ -33,7 +33,7 @@ def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerS
     """Return the people who could have caused a trigger to be met: person id → action, such as “filed a report”."""
     # Allow for the reading being taken shortly before it is stored.
     breach_start = (trigger_state.since or trigger_state.at) - MAX_READING_GAP
-    reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("taken_by", flat=True)
+    reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("entered_by", flat=True)
     involved = _first_action_by_person(
         {
             "filed a user report": reporter_ids,
@@ -95,9 +95,9 @@ def _list_sole_publisher(revision: Revision) -> Iterable[UUID | None]:
     """Return the publisher's id, in a list, if no one else approved the revision."""
     approvals = Vote.objects.filter(
         organisation_id=revision.organisation_id,
-        question__subject_kind="revision",
+        approval_request__subject_kind="revision",
         decision="approve",
-        question__subject_id=str(revision.pk),
-        question__state="granted",
+        approval_request__subject_id=str(revision.pk),
+        approval_request__state="granted",
     )
     return [] if approvals.exists() else [revision.published_by_id]

@@ -41,12 +41,12 @@ class Alert(OrganisationRow):
     url = models.CharField(max_length=500, blank=True)
     rule = TenantForeignKey(AlertRule, null=True, related_name="alerts")
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="alerts")
-    told_at = models.DateTimeField(auto_now_add=True)
+    received_at = models.DateTimeField(auto_now_add=True, db_column="told_at")
     began_at = models.DateTimeField(null=True)
     ended_at = models.DateTimeField(null=True)
 
     class Meta:
-        ordering = ["told_at"]
+        ordering = ["received_at"]
         indexes = [models.Index(fields=["connection", "key"], name="alerts_by_key")]
         constraints = [
             models.UniqueConstraint(
@@ -61,36 +61,37 @@ class Alert(OrganisationRow):
         ]
 
 
-class Alarm(OrganisationRow):
+class IncidentDetection(OrganisationRow):
     """Records that a signal declared an incident, or proposed a rollback for it.
 
-    `right` is the later verdict on whether the problem was real, or None until it is reviewed. `severity` is the
+    `confirmed` is the later verdict on whether the problem was real, or None until it is reviewed. `severity` is the
     severity that the signal reported.
     """
 
-    incident = TenantOneToOneField("incidents.Incident", related_name="alarm")
-    told = models.CharField(max_length=500)
+    incident = TenantOneToOneField("incidents.Incident", related_name="detection")
+    description = models.CharField(max_length=500, db_column="told")
     severity = models.CharField(max_length=2)
     raised_at = models.DateTimeField(db_default=Now(), editable=False)
-    right = models.BooleanField(null=True)
-    judged_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    judged_at = models.DateTimeField(null=True)
+    confirmed = models.BooleanField(null=True, db_column="right")
+    reviewed_by = TenantForeignKey("accounts.Person", null=True, related_name="+", db_column="judged_by_id")
+    reviewed_at = models.DateTimeField(null=True, db_column="judged_at")
 
     class Meta:
+        db_table = "detection_alarm"
         indexes = [models.Index(fields=["organisation", "raised_at"], name="alarms_by_time")]
 
 
 class UserReport(OrganisationRow):
     """A problem reported by a user. `critical` means that it blocks their work.
 
-    `taken_by` entered the report, or is accountable for the API client that sent it.
+    `entered_by` entered the report, or is accountable for the API client that sent it.
     """
 
     environment = TenantForeignKey("deployments.Environment", related_name="+")
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="user_reports")
     text = models.CharField(max_length=500, blank=True)
     critical = models.BooleanField(default=False)
-    taken_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    entered_by = TenantForeignKey("accounts.Person", null=True, related_name="+", db_column="taken_by_id")
     reported_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -100,8 +101,8 @@ class UserReport(OrganisationRow):
 class Watch(OrganisationRow):
     """Evaluates a playbook's triggers in an environment, and proposes its rollback when one is met.
 
-    Proposals are made on behalf of `person`, who needs permission to propose there and cannot approve them. `seen`
-    holds each trigger's last state by key. `problem` is why the last proposal failed.
+    Proposals are made on behalf of `person`, who needs permission to propose there and cannot approve them.
+    `trigger_states` holds each trigger's last state by key. `problem` is why the last proposal failed.
     """
 
     playbook = TenantForeignKey("playbooks.Playbook", related_name="+")
@@ -110,9 +111,9 @@ class Watch(OrganisationRow):
     person = TenantForeignKey("accounts.Person", related_name="+")
     began_at = models.DateTimeField(auto_now_add=True)
     ended_at = models.DateTimeField(null=True)
-    look_at = models.DateTimeField()
-    looked_at = models.DateTimeField(null=True)
-    seen = models.JSONField(default=dict)
+    next_check_at = models.DateTimeField(db_column="look_at")
+    checked_at = models.DateTimeField(null=True, db_column="looked_at")
+    trigger_states = models.JSONField(default=dict, db_column="seen")
     problem = models.CharField(max_length=500, blank=True)
     modes = models.JSONField(default=dict, db_default={})  # trigger key → off or suggest; the default is auto
 
@@ -125,24 +126,25 @@ class Watch(OrganisationRow):
                 name="one_watch_per_playbook_and_environment",
             )
         ]
-        indexes = [models.Index(fields=["look_at"], name="watches_due", condition=Q(ended_at=None))]
+        indexes = [models.Index(fields=["next_check_at"], name="watches_due", condition=Q(ended_at=None))]
 
 
-class StandingAgreement(OrganisationRow):
+class PreApproval(OrganisationRow):
     """A time-limited pre-approval for exactly this revision to start automatically in the watch's environment.
 
     It is in force from when its approval request is granted until `ended_at`. Postgres recounts its votes at every
     start (`agreed_beforehand`).
     """
 
-    watch = TenantForeignKey(Watch, related_name="agreements")
+    watch = TenantForeignKey(Watch, related_name="pre_approvals")
     revision = TenantForeignKey("playbooks.Revision", related_name="+")
-    question = TenantOneToOneField("approvals.Question", related_name="+")
+    approval_request = TenantOneToOneField("approvals.ApprovalRequest", related_name="+", db_column="question_id")
     every_minutes = models.PositiveIntegerField()
     until = models.DateTimeField()
     ended_at = models.DateTimeField(null=True)
 
     class Meta:
+        db_table = "detection_standingagreement"
         ordering = ["-until"]
         constraints = [
             models.UniqueConstraint(
@@ -156,9 +158,9 @@ class Proposal(OrganisationRow):
 
     watch = TenantForeignKey(Watch, related_name="proposals")
     release = TenantForeignKey("deployments.Deployment", related_name="+")
-    rollback = TenantOneToOneField("rollbacks.Rollback", related_name="by_signal")
-    agreement = TenantForeignKey(StandingAgreement, null=True, related_name="starts")
-    told = models.CharField(max_length=500)
+    rollback = TenantOneToOneField("rollbacks.Rollback", related_name="automatic_proposal")
+    pre_approval = TenantForeignKey(PreApproval, null=True, related_name="starts", db_column="agreement_id")
+    description = models.CharField(max_length=500, db_column="told")
     proposed_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -169,7 +171,7 @@ class Proposal(OrganisationRow):
             ),
             models.UniqueConstraint(
                 fields=["organisation", "release"],
-                condition=Q(agreement__isnull=False),
+                condition=Q(pre_approval__isnull=False),
                 name="one_automatic_start_per_release",
             ),
         ]

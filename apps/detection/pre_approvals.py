@@ -17,7 +17,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, FREEZE, PROPOSE
 from apps.accounts.permissions import may
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
@@ -25,7 +25,7 @@ from apps.approvals.requests.pre_approvals import grant_from_pre_approval
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action
 from apps.approvals.rules.matching import EnvironmentScope, Situation
 from apps.detection import conflict_of_interest, events
-from apps.detection.models import Proposal, StandingAgreement, Watch
+from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import is_measurable
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
@@ -45,7 +45,7 @@ NOT_COVERED_SQLSTATE = "RG017"
 
 
 @transaction.atomic
-def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> StandingAgreement:
+def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> PreApproval:
     """Request approval for the published revision to start automatically during the next `days` days.
 
     Runs start on behalf of `by`, at most once per `every_minutes`. Raises `ForbiddenError`, `InvalidInputError`, or
@@ -93,11 +93,11 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         causes=conflict_of_interest.find_watch_authors(watch),
         **_build_request_options(evaluate_policy(watch)),
     )
-    return StandingAgreement.objects.create(
+    return PreApproval.objects.create(
         organisation_id=watch.organisation_id,
         watch=watch,
         revision=revision,
-        question=approval_request,
+        approval_request=approval_request,
         every_minutes=every_minutes,
         until=until,
     )
@@ -123,35 +123,37 @@ def get_ineligible_reason(definition: Definition) -> str:
     return ""
 
 
-def find_current(watch: Watch) -> StandingAgreement | None:
+def find_current(watch: Watch) -> PreApproval | None:
     """Return the watch's pending or active pre-approval, if any."""
     return find_current_by_watch([watch]).get(watch.pk)
 
 
-def find_current_by_watch(watches: Sequence[Watch]) -> dict[Any, StandingAgreement]:
+def find_current_by_watch(watches: Sequence[Watch]) -> dict[Any, PreApproval]:
     """Return pending or active pre-approvals by watch id, with their votes prefetched. Two queries."""
-    current = StandingAgreement.objects.filter(watch__in=watches, ended_at=None)
-    current = current.select_related("question__requester", "revision").prefetch_related("question__votes__person")
+    current = PreApproval.objects.filter(watch__in=watches, ended_at=None)
+    current = current.select_related("approval_request__requester", "revision").prefetch_related(
+        "approval_request__votes__person"
+    )
     return {pre_approval.watch_id: pre_approval for pre_approval in current}
 
 
-def find_in_force(watch: Watch) -> StandingAgreement | None:
+def find_in_force(watch: Watch) -> PreApproval | None:
     """Return the pre-approval under which the published revision may start now, if any."""
     pre_approval = find_current(watch)
     is_valid = (
         pre_approval and pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > database_now()
     )
-    return pre_approval if pre_approval and is_valid and pre_approval.question.state == "granted" else None
+    return pre_approval if pre_approval and is_valid and pre_approval.approval_request.state == "granted" else None
 
 
 @transaction.atomic
-def end(pre_approval: StandingAgreement, *, by: Person, reason: str) -> StandingAgreement:
+def end(pre_approval: PreApproval, *, by: Person, reason: str) -> PreApproval:
     """End a pre-approval immediately. A started run continues. Idempotent. Raises `ForbiddenError`."""
     environment = pre_approval.watch.environment
     if not any(may(by, permission, environment) for permission in (APPROVE, FREEZE)):
         may(by, PROPOSE, environment).raise_if_denied()
-    approval_requests.void(pre_approval.question, by=by, reason=reason)
-    pre_approval = StandingAgreement.objects.select_for_update(no_key=True).get(pk=pre_approval.pk)
+    approval_requests.void(pre_approval.approval_request, by=by, reason=reason)
+    pre_approval = PreApproval.objects.select_for_update(no_key=True).get(pk=pre_approval.pk)
     if pre_approval.ended_at is None:
         _close(pre_approval, by, reason)
     return pre_approval
@@ -159,13 +161,13 @@ def end(pre_approval: StandingAgreement, *, by: Person, reason: str) -> Standing
 
 def start_rollback(proposal: Proposal) -> None:
     """Start a proposed rollback under its pre-approval. Raises `ApplicationError` if it is not covered."""
-    rollback, pre_approval = proposal.rollback, proposal.agreement
+    rollback, pre_approval = proposal.rollback, proposal.pre_approval
     assert pre_approval is not None
     if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
         raise ApplicationError("A rollback has already run for this incident.")
     try:
         with transaction.atomic():
-            grant_from_pre_approval(rollback.question, pre_approval.question)
+            grant_from_pre_approval(rollback.approval_request, pre_approval.approval_request)
     except DatabaseError as error:
         cause: Any = error.__cause__
         if getattr(cause, "sqlstate", "") != NOT_COVERED_SQLSTATE:
@@ -173,7 +175,7 @@ def start_rollback(proposal: Proposal) -> None:
         raise ApplicationError(cause.diag.message_primary) from error
 
 
-def on_granted(approval_request: Question, by: Person | System) -> None:
+def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Write the audit event for a pre-approval that has come into force."""
     pre_approval = _get_for_request(approval_request)
     watch = pre_approval.watch
@@ -187,17 +189,17 @@ def on_granted(approval_request: Question, by: Person | System) -> None:
     )
 
 
-def on_rejected(approval_request: Question, by: Person) -> None:
+def on_rejected(approval_request: ApprovalRequest, by: Person) -> None:
     """End a pre-approval whose request was rejected."""
     _close(_get_for_request(approval_request), by, "the request was rejected")
 
 
-def on_expired(approval_request: Question) -> None:
+def on_expired(approval_request: ApprovalRequest) -> None:
     """End a pre-approval whose request expired."""
     _close(_get_for_request(approval_request), SYSTEM, "the request expired")
 
 
-def list_facts(approval_request: Question) -> Sequence[Fact]:
+def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     """Return the facts shown to approvers."""
     pre_approval = _get_for_request(approval_request)
     definition = get_definition(pre_approval.revision)
@@ -215,19 +217,19 @@ def list_facts(approval_request: Question) -> Sequence[Fact]:
     ]
 
 
-def _close_stale_or_raise(existing: StandingAgreement) -> None:
+def _close_stale_or_raise(existing: PreApproval) -> None:
     """Close a pre-approval that has expired or covers an older revision. Raise if it is pending or in force."""
-    if existing.question.state == "open":
+    if existing.approval_request.state == "open":
         raise ApplicationError("A pre-approval request is already pending.", code="already_asked")
     is_valid = existing.until > database_now() and existing.revision_id == existing.watch.playbook.published_id
-    if is_valid and existing.question.state == "granted":
+    if is_valid and existing.approval_request.state == "granted":
         raise ApplicationError(
             "A pre-approval is already active. Revoke it before requesting another.", code="in_force"
         )
     _close(existing, SYSTEM, "replaced by a new request")
 
 
-def _close(pre_approval: StandingAgreement, by: Person | System, reason: str) -> None:
+def _close(pre_approval: PreApproval, by: Person | System, reason: str) -> None:
     watch = pre_approval.watch
     pre_approval.ended_at = database_now()
     pre_approval.save(update_fields=["ended_at"])
@@ -241,9 +243,9 @@ def _close(pre_approval: StandingAgreement, by: Person | System, reason: str) ->
     )
 
 
-def _get_for_request(approval_request: Question) -> StandingAgreement:
-    queryset = StandingAgreement.objects.select_related("watch__environment__service", "watch__playbook", "revision")
-    return queryset.get(question=approval_request)
+def _get_for_request(approval_request: ApprovalRequest) -> PreApproval:
+    queryset = PreApproval.objects.select_related("watch__environment__service", "watch__playbook", "revision")
+    return queryset.get(approval_request=approval_request)
 
 
 def _build_request_options(policy_decision: PolicyDecision) -> dict[str, Any]:

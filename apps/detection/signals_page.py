@@ -16,7 +16,7 @@ from apps.accounts.permissions import may
 from apps.accounts.visibility import filter_visible_to
 from apps.approvals.requests.pre_approvals import format_approver_names
 from apps.detection import pre_approvals
-from apps.detection.models import Alarm, AlertRule, StandingAgreement, Watch
+from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
 from apps.detection.watches import list_triggers
 from apps.playbooks.definition.guidance import Trigger
@@ -67,7 +67,7 @@ class WatchSummary:
 
     watch: Watch
     triggers: Sequence[TriggerSummary]
-    pre_approval: StandingAgreement | None
+    pre_approval: PreApproval | None
     state: str  # armed, asked, over, or "" if not requested
     approver_names: str
     ineligible_reason: str
@@ -104,9 +104,9 @@ def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
     return rules.select_related("connection", "environment__service")
 
 
-def list_recent_alarms(person: Person) -> list[Alarm]:
+def list_recent_alarms(person: Person) -> list[IncidentDetection]:
     """Return the latest alarms with their verdicts."""
-    alarms = filter_visible_to(Alarm.objects.select_related("incident__service", "judged_by"), person)
+    alarms = filter_visible_to(IncidentDetection.objects.select_related("incident__service", "reviewed_by"), person)
     return list(alarms.order_by("-raised_at")[:MAX_RECENT_ALARMS])
 
 
@@ -120,7 +120,7 @@ def as_json(summary: WatchSummary) -> dict[str, Any]:
         "environment": watch.environment.name,
         "severity": watch.severity,
         "proposes_as": watch.person.name,
-        "looked_at": watch.looked_at,
+        "looked_at": watch.checked_at,
         "problem": watch.problem,
         "triggers": [
             {
@@ -144,7 +144,7 @@ def _serialize_pre_approval(summary: WatchSummary) -> dict[str, Any] | None:
         return None
     return {
         "state": summary.state,
-        "question": str(pre_approval.question_id),
+        "question": str(pre_approval.approval_request_id),
         "revision": pre_approval.revision.number,
         "agreed_by": summary.approver_names,
         "every_minutes": pre_approval.every_minutes,
@@ -155,7 +155,7 @@ def _serialize_pre_approval(summary: WatchSummary) -> dict[str, Any] | None:
 def summarise_triggers(watch: Watch) -> list[TriggerSummary]:
     """Return each trigger of a watch with its current status."""
     keyed_triggers = [(trigger, get_trigger_key(trigger)) for trigger in list_triggers(watch)]
-    states = {key: TriggerState.from_json(row) for key, row in watch.seen.items()}
+    states = {key: TriggerState.from_json(row) for key, row in watch.trigger_states.items()}
     return [TriggerSummary(trigger, states.get(key), watch.modes.get(key, AUTO)) for trigger, key in keyed_triggers]
 
 
@@ -163,26 +163,24 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(
-    watch: Watch, pre_approval: StandingAgreement | None, person: Principal, now: datetime
-) -> WatchSummary:
+def _build_summary(watch: Watch, pre_approval: PreApproval | None, person: Principal, now: datetime) -> WatchSummary:
     published = watch.playbook.published
     return WatchSummary(
         watch=watch,
         triggers=summarise_triggers(watch),
         pre_approval=pre_approval,
         state=_get_pre_approval_state(watch, pre_approval, now),
-        approver_names=format_approver_names(pre_approval.question) if pre_approval else "",
+        approver_names=format_approver_names(pre_approval.approval_request) if pre_approval else "",
         ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",
         permission=may(person, PROPOSE, watch.environment),
     )
 
 
-def _get_pre_approval_state(watch: Watch, pre_approval: StandingAgreement | None, now: datetime) -> str:
+def _get_pre_approval_state(watch: Watch, pre_approval: PreApproval | None, now: datetime) -> str:
     """Return "asked" (pending), "armed" (active), "over" (expired or outdated), or "" if there is none."""
-    if pre_approval is None or pre_approval.question.state == "void":
+    if pre_approval is None or pre_approval.approval_request.state == "void":
         return ""
-    if pre_approval.question.state == "open":
+    if pre_approval.approval_request.state == "open":
         return "asked"
     is_valid = pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > now
     return "armed" if is_valid else "over"

@@ -26,10 +26,10 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
 
     A reading whose window reaches back before the live release is skipped.
     """
-    watches = Watch.objects.filter(environment__in=environments, ended_at=None, looked_at__isnull=False)
+    watches = Watch.objects.filter(environment__in=environments, ended_at=None, checked_at__isnull=False)
     for watch in watches.select_related("playbook__published", "environment"):
         for trigger in list_triggers(watch):
-            stored_state = watch.seen.get(get_trigger_key(trigger))
+            stored_state = watch.trigger_states.get(get_trigger_key(trigger))
             if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
                 continue
             trigger_state, live_since = TriggerState.from_json(stored_state), watch.environment.live_since

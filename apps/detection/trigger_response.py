@@ -17,7 +17,7 @@ from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.alarms import raise_alarm
-from apps.detection.models import Proposal, StandingAgreement, Watch
+from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
 from apps.incidents.models import Incident
@@ -103,7 +103,7 @@ def _propose_rollback(
     target = resolve_target(watch.environment, None, before=incident.started_at)
     proposal_input, draft = proposals.prepare(
         incident,
-        by=pre_approval.question.requester if pre_approval else watch.person,
+        by=pre_approval.approval_request.requester if pre_approval else watch.person,
         revision=revision,
         target=target,
         inputs={},
@@ -122,9 +122,7 @@ def _propose_rollback(
         return None
 
 
-def _try_auto_start(
-    watch: Watch, rollback: Rollback, description: str, pre_approval: StandingAgreement
-) -> Proposal | None:
+def _try_auto_start(watch: Watch, rollback: Rollback, description: str, pre_approval: PreApproval) -> Proposal | None:
     """Start the run under the pre-approval. If it does not apply, log why and fall back to normal approval."""
     try:
         with transaction.atomic():
@@ -140,7 +138,7 @@ def _try_auto_start(
 
 
 def _create_proposal(
-    watch: Watch, rollback: Rollback, description: str, pre_approval: StandingAgreement | None = None
+    watch: Watch, rollback: Rollback, description: str, pre_approval: PreApproval | None = None
 ) -> Proposal:
     """Store the proposal, clear the watch's last error and write the audit event."""
     assert rollback.previous is not None  # checked by _get_skip_reason
@@ -149,8 +147,8 @@ def _create_proposal(
         watch=watch,
         release=rollback.previous,
         rollback=rollback,
-        agreement=pre_approval,
-        told=description[:500],
+        pre_approval=pre_approval,
+        description=description[:500],
     )
     Watch.objects.filter(pk=watch.pk).update(problem="")
     record_event(

@@ -43,7 +43,7 @@ def create_report(
         incident=incident,
         text=clean_text(text, "text", limit=500, required=False),
         critical=critical,
-        taken_by_id=by.pk or answers,
+        entered_by_id=by.pk or answers,
     )
     record_event(
         events.USER_REPORTED,

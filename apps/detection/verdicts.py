@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.detection import events
-from apps.detection.models import Alarm
+from apps.detection.models import IncidentDetection
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import record_event
@@ -37,25 +37,27 @@ class VerdictCounts:
 
 
 @transaction.atomic
-def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> Alarm:
+def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> IncidentDetection:
     """Record whether an incident's alarm was real, replacing any earlier verdict. Idempotent."""
     may_lead(by, incident).raise_if_denied()
-    alarm = Alarm.objects.select_for_update().filter(incident=incident).first()
+    alarm = IncidentDetection.objects.select_for_update().filter(incident=incident).first()
     if alarm is None:
         raise NotFoundError("No alert found for this incident.")
-    if alarm.right is not is_real:
-        alarm.right, alarm.judged_by_id, alarm.judged_at = is_real, by.pk, timezone.now()
-        alarm.save(update_fields=["right", "judged_by", "judged_at"])
+    if alarm.confirmed is not is_real:
+        alarm.confirmed, alarm.reviewed_by_id, alarm.reviewed_at = is_real, by.pk, timezone.now()
+        alarm.save(update_fields=["confirmed", "reviewed_by", "reviewed_at"])
         record_event(events.ALARM_REVIEWED, alarm, by=by, incident=incident, verdict=VERDICT_LABELS[is_real])
     return alarm
 
 
 def count_verdicts(organisation_id: Any, since: datetime, until: datetime) -> VerdictCounts:
     """Count the verdicts of the alarms raised in a period. One query."""
-    alarms = Alarm.objects.filter(organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until)
+    alarms = IncidentDetection.objects.filter(
+        organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until
+    )
     counts = alarms.aggregate(
-        real_alarms=Count("pk", filter=Q(right=True)),
-        false_alarms=Count("pk", filter=Q(right=False)),
-        unreviewed=Count("pk", filter=Q(right=None)),
+        real_alarms=Count("pk", filter=Q(confirmed=True)),
+        false_alarms=Count("pk", filter=Q(confirmed=False)),
+        unreviewed=Count("pk", filter=Q(confirmed=None)),
     )
     return VerdictCounts(**counts)

@@ -27,7 +27,7 @@ BATCH_SIZE = 20
 
 def poll_due_watches() -> int:
     """Poll the watches that are due, proposing rollbacks for met triggers. Return the number polled."""
-    due_watches = Watch.objects.filter(ended_at=None, look_at__lte=database_now()).order_by("look_at")
+    due_watches = Watch.objects.filter(ended_at=None, next_check_at__lte=database_now()).order_by("next_check_at")
     return sum(poll_watch(watch_id) for watch_id in list(due_watches.values_list("pk", flat=True)[:BATCH_SIZE]))
 
 
@@ -52,11 +52,11 @@ def _claim(watch_id: UUID) -> Watch | None:
     """Claim a due watch by moving its next check to the lease expiry. Return None if it is not due or is locked."""
     now = database_now()
     rows = Watch.objects.select_for_update(skip_locked=True, of=("self",))
-    watch = rows.filter(pk=watch_id, ended_at=None, look_at__lte=now).first()
+    watch = rows.filter(pk=watch_id, ended_at=None, next_check_at__lte=now).first()
     if watch is None:
         return None
-    watch.look_at = now + CLAIM_DURATION
-    watch.save(update_fields=["look_at"])
+    watch.next_check_at = now + CLAIM_DURATION
+    watch.save(update_fields=["next_check_at"])
     related = (
         "environment__service",
         "environment__live",
@@ -71,16 +71,16 @@ def _claim(watch_id: UUID) -> Watch | None:
 def _store_readings(claimed: Watch, readings: Mapping[str, tuple[Trigger, MetricReading]]) -> dict[str, TriggerState]:
     """Store and return the trigger states. Return nothing if the claim was lost or the watch has ended."""
     watch = Watch.objects.select_for_update().get(pk=claimed.pk)
-    if watch.look_at != claimed.look_at or watch.ended_at:
+    if watch.next_check_at != claimed.next_check_at or watch.ended_at:
         return {}
     now = database_now()
-    previous_states = {key: TriggerState.from_json(row) for key, row in watch.seen.items()}
+    previous_states = {key: TriggerState.from_json(row) for key, row in watch.trigger_states.items()}
     states = {
         key: evaluate_trigger(trigger, reading, previous_states.get(key), now)
         for key, (trigger, reading) in readings.items()
     }
-    watch.seen = {key: state.as_json() for key, state in states.items()}
-    watch.looked_at, watch.look_at = now, now + POLL_INTERVAL
+    watch.trigger_states = {key: state.as_json() for key, state in states.items()}
+    watch.checked_at, watch.next_check_at = now, now + POLL_INTERVAL
     watch.problem = watch.problem if any(state.met for state in states.values()) else ""
-    watch.save(update_fields=["seen", "looked_at", "look_at", "problem"])
+    watch.save(update_fields=["trigger_states", "checked_at", "next_check_at", "problem"])
     return states

@@ -44,7 +44,7 @@ def start(playbook: Playbook, environment: Environment, *, by: Person, severity:
                 environment=environment,
                 severity=severity,
                 person=by,
-                look_at=database_now(),
+                next_check_at=database_now(),
             )
     except IntegrityError:
         raise ApplicationError(f"{playbook.name} is already monitored in {environment}. Nothing was changed.") from None

@@ -62,7 +62,7 @@ def list_run_timings(incident: Incident | None) -> list[RunTiming]:
 
 
 def _build_step_timing(step: Step) -> StepTiming:
-    return StepTiming(step, timedelta(seconds=step.usual_seconds), _get_elapsed(step.started_at, step.finished_at))
+    return StepTiming(step, timedelta(seconds=step.typical_seconds), _get_elapsed(step.started_at, step.finished_at))
 
 
 def _get_elapsed(since: datetime | None, until: datetime | None) -> timedelta | None:

@@ -59,7 +59,7 @@ class OnboardingProgress:
     def has_target(self) -> bool:
         """True if any hosted environment has a rollback target."""
         good_deployments = Deployment.objects.filter(
-            environment__in=self.hosted_environments, good=True, taken_back_by=""
+            environment__in=self.hosted_environments, good=True, rolled_back_by=""
         )
         return good_deployments.filter(~Q(pk=F("environment__live_id")) | Q(environment__live=None)).exists()
 
@@ -154,7 +154,7 @@ def get_rollback_blocker(organisation_id: Any, environments: Sequence[Environmen
 
 
 def _single_operator_rules(organisation_id: Any) -> QuerySet[Rule]:
-    return Rule.objects.filter(organisation_id=organisation_id, active=True, demand__alone=True)
+    return Rule.objects.filter(organisation_id=organisation_id, active=True, required_approvers__alone=True)
 
 
 def _approvable_condition(organisation_id: Any) -> Q:
@@ -173,7 +173,7 @@ def _has_approver(organisation_id: Any) -> bool:
 def _ready_condition(organisation_id: Any) -> Q:
     """Return a cheap readiness condition: every prerequisite exists, though not necessarily for the same service."""
     production = Environment.objects.filter(organisation_id=organisation_id, connections__role="hosting")
-    good_deployments = Deployment.objects.filter(organisation_id=organisation_id, good=True, taken_back_by="")
+    good_deployments = Deployment.objects.filter(organisation_id=organisation_id, good=True, rolled_back_by="")
     playbooks = get_available(organisation_id)
     has_prerequisites = Q(
         Exists(production.exclude(non_production_filter())) & Exists(good_deployments) & Exists(playbooks)

@@ -8,9 +8,9 @@ from typing import NamedTuple
 from django.db import transaction
 
 from apps.accounts.actors import Actor
-from apps.deployments.models import Part
+from apps.deployments.models import ServiceComponent
 from apps.incidents import events
-from apps.incidents.models import Affected, Client, Incident
+from apps.incidents.models import Client, Incident, IncidentImpact
 from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import InvalidInputError
@@ -25,7 +25,11 @@ class AffectedNames(NamedTuple):
 
 @transaction.atomic
 def mark_affected(
-    incident: Incident, *, by: Actor, parts: Sequence[Part] | None = None, clients: Sequence[Client] | None = None
+    incident: Incident,
+    *,
+    by: Actor,
+    parts: Sequence[ServiceComponent] | None = None,
+    clients: Sequence[Client] | None = None,
 ) -> Incident:
     """Replace the lists of affected components and clients. A list that is None is left unchanged.
 
@@ -37,7 +41,7 @@ def mark_affected(
         raise InvalidInputError(
             "The component belongs to a different service.", field="parts", code="unknown_reference"
         )
-    if parts is not None and _replace_marks(incident, "part", parts):
+    if parts is not None and _replace_marks(incident, "component", parts):
         names = ", ".join(component.name for component in parts) or "none specified"
         record_event(events.COMPONENTS_MARKED, incident, by=by, incident=incident, parts=names)
     if clients is not None and _replace_marks(incident, "client", clients):
@@ -49,7 +53,7 @@ def mark_affected(
 def get_affected_names(incident: Incident) -> AffectedNames:
     """Return the affected components in the service's order, and the clients. One query unless prefetched."""
     marks = incident.affected.all()
-    components = sorted((mark.part.position, mark.part.name) for mark in marks if mark.part)
+    components = sorted((mark.component.position, mark.component.name) for mark in marks if mark.component)
     return AffectedNames([name for _, name in components], sorted(mark.client.name for mark in marks if mark.client))
 
 
@@ -58,13 +62,13 @@ def describe_affected(incident: Incident) -> str:
     return ", ".join(get_affected_names(incident).components) or incident.service.name
 
 
-def _replace_marks(incident: Incident, field_name: str, targets: Sequence[Part] | Sequence[Client]) -> bool:
+def _replace_marks(incident: Incident, field_name: str, targets: Sequence[ServiceComponent] | Sequence[Client]) -> bool:
     """Replace the marks of one type, and return True if anything changed."""
     marks = incident.affected.exclude(**{field_name: None})
     old_ids, new_ids = set(marks.values_list(f"{field_name}_id", flat=True)), {target.pk for target in targets}
     marks.exclude(**{f"{field_name}__in": new_ids}).delete()
-    Affected.objects.bulk_create(
-        Affected(organisation_id=incident.organisation_id, incident=incident, **{f"{field_name}_id": target_id})
+    IncidentImpact.objects.bulk_create(
+        IncidentImpact(organisation_id=incident.organisation_id, incident=incident, **{f"{field_name}_id": target_id})
         for target_id in new_ids - old_ids
     )
     return old_ids != new_ids

@@ -13,7 +13,7 @@ from zlib import crc32
 
 from django.urls import reverse
 
-from apps.approvals.models import Debt
+from apps.approvals.models import PendingAcknowledgement
 from apps.incidents.models import Incident
 
 
@@ -64,12 +64,12 @@ def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
 
 def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
     """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
-    for acknowledgement in Debt.objects.filter(incident=incident, person__active=True).select_related(
-        "person", "question"
+    for acknowledgement in PendingAcknowledgement.objects.filter(incident=incident, person__active=True).select_related(
+        "person", "approval_request"
     ):
         name, acknowledged_at = acknowledgement.person.name, acknowledgement.acknowledged_at
         yield FollowUp(
-            title=f"Acknowledgement from {name}: {acknowledgement.question.title}",
+            title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
             owner=name,
             due_at=acknowledgement.due_at,
             completed_at=acknowledged_at,

@@ -12,7 +12,7 @@ from apps.accounts import form_posts
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
 from apps.approvals.rules.slots import join_names
-from apps.deployments.models import Deployment, Environment, Part, Service
+from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
 from apps.incidents import events, health, incident_fields, next_step, terms
 from apps.incidents.affected import mark_affected
 from apps.incidents.commitments import list_open_follow_ups
@@ -40,7 +40,7 @@ def declare(
     affected_users_percent: float | None = None,
     detected: bool = False,
     privacy_at_risk: bool = False,
-    parts: Sequence[Part] = (),
+    parts: Sequence[ServiceComponent] = (),
     clients: Sequence[Client] = (),
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.

@@ -20,7 +20,7 @@ class Severity(models.TextChoices):
     P3 = "P3"
 
 
-class SeverityMeaning(OrganisationRow):
+class SeverityDefinition(OrganisationRow):
     """An organisation's own name, definition and response time for a severity."""
 
     severity = models.CharField(max_length=2, choices=Severity)
@@ -29,6 +29,7 @@ class SeverityMeaning(OrganisationRow):
     respond_minutes = models.PositiveIntegerField(null=True)
 
     class Meta:
+        db_table = "incidents_severitymeaning"
         constraints = [
             models.UniqueConstraint(fields=["organisation", "severity"], name="one_meaning_per_severity"),
         ]
@@ -178,34 +179,35 @@ class Incident(OrganisationRow):
         return reverse("incidents:incident", args=[self.pk])
 
 
-class AffectedManager(models.Manager["Affected"]):
+class AffectedManager(models.Manager["IncidentImpact"]):
     """Loads each mark together with its component or client."""
 
-    def get_queryset(self) -> models.QuerySet["Affected"]:
-        return super().get_queryset().select_related("part", "client")
+    def get_queryset(self) -> models.QuerySet["IncidentImpact"]:
+        return super().get_queryset().select_related("component", "client")
 
 
-class Affected(OrganisationRow):
+class IncidentImpact(OrganisationRow):
     """Marks a service component or a client as affected by an incident."""
 
     incident = TenantForeignKey(Incident, related_name="affected", on_delete=models.CASCADE)
-    part = TenantForeignKey("deployments.Part", null=True, related_name="+")
+    component = TenantForeignKey("deployments.ServiceComponent", null=True, related_name="+", db_column="part_id")
     client = TenantForeignKey(Client, null=True, related_name="+")
 
     objects = AffectedManager()
 
     class Meta:
+        db_table = "incidents_affected"
         constraints = [
-            models.UniqueConstraint(fields=["incident", "part"], name="a_part_is_marked_once"),
+            models.UniqueConstraint(fields=["incident", "component"], name="a_part_is_marked_once"),
             models.UniqueConstraint(fields=["incident", "client"], name="a_client_is_marked_once"),
-            models.CheckConstraint(condition=Q(part=None) ^ Q(client=None), name="a_mark_is_for_one_thing"),
+            models.CheckConstraint(condition=Q(component=None) ^ Q(client=None), name="a_mark_is_for_one_thing"),
         ]
 
 
 class Note(OrganisationRow):
     """The current text of a note. Earlier versions are in the audit log.
 
-    `occurred_at` may be long before the note was written. The note is then `recalled` (backdated), and the timeline
+    `occurred_at` may be long before the note was written. The note is then `backdated` (backdated), and the timeline
     shows it at that time.
     """
 
@@ -214,13 +216,13 @@ class Note(OrganisationRow):
     text = models.TextField()
     occurred_at = models.DateTimeField()
     created_at = models.DateTimeField(auto_now_add=True)
-    recalled = models.BooleanField(default=False)
+    backdated = models.BooleanField(default=False, db_column="recalled")
     corrections = models.PositiveSmallIntegerField(default=0)
 
     class Meta:
         ordering = ["occurred_at"]
         indexes = [
-            models.Index(fields=["incident", "occurred_at"], name="recalled_notes", condition=Q(recalled=True)),
+            models.Index(fields=["incident", "occurred_at"], name="recalled_notes", condition=Q(backdated=True)),
         ]
 
 

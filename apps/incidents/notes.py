@@ -66,7 +66,7 @@ def add_note(
         incident=incident,
         author=by,
         occurred_at=event_time,
-        recalled=is_backdated,
+        backdated=is_backdated,
         text=clean_text(text, "text", limit=MAX_NOTE_LENGTH),
     )
     attachments = _store_files(note, files)
@@ -114,9 +114,9 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
     event_time = _clean_occurred_at(occurred_at, timezone.now()) if occurred_at else note.occurred_at
     if (text, event_time) == (note.text, note.occurred_at):
         return note
-    note.recalled = note.recalled or event_time != note.occurred_at
+    note.backdated = note.backdated or event_time != note.occurred_at
     note.text, note.occurred_at, note.corrections = text, event_time, note.corrections + 1
-    note.save(update_fields=["text", "occurred_at", "corrections", "recalled"])
+    note.save(update_fields=["text", "occurred_at", "corrections", "backdated"])
     record_event(events.NOTE_CORRECTED, note, by=by, incident=note.incident, note=text, happened_at=event_time)
     return note
 

@@ -15,7 +15,7 @@ from apps.accounts.permissions import may
 from apps.approvals.rules.vocabulary import normalise_severity
 from apps.deployments import validation
 from apps.incidents import events
-from apps.incidents.models import Client, Severity, SeverityMeaning
+from apps.incidents.models import Client, Severity, SeverityDefinition
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import InvalidInputError
@@ -30,14 +30,14 @@ DEFAULT_MEANINGS = {  # used unless the organisation defines its own
 }
 
 
-def list_severity_definitions(organisation_id: Any) -> list[SeverityMeaning]:
+def list_severity_definitions(organisation_id: Any) -> list[SeverityDefinition]:
     """Return the definition of each severity, most severe first, using defaults where none is stored."""
     custom = {
         definition.severity: definition
-        for definition in SeverityMeaning.objects.filter(organisation_id=organisation_id)
+        for definition in SeverityDefinition.objects.filter(organisation_id=organisation_id)
     }
     return [
-        custom.get(severity) or SeverityMeaning(severity=severity, meaning=default_meaning)
+        custom.get(severity) or SeverityDefinition(severity=severity, meaning=default_meaning)
         for severity, default_meaning in DEFAULT_MEANINGS.items()
     ]
 
@@ -49,7 +49,7 @@ def get_severity_choices(organisation_id: Any) -> list[tuple[str, str]]:
     ]
 
 
-def format_severity(definition: SeverityMeaning) -> str:
+def format_severity(definition: SeverityDefinition) -> str:
     """Format a severity definition on one line. The response time comes early because narrow fields truncate it."""
     response_time = (
         f"respond within {_format_minutes(definition.respond_minutes)}" if definition.respond_minutes else ""
@@ -99,7 +99,7 @@ def define_severity(
     name: str = "",
     meaning: str = "",
     respond_minutes: int | None = None,
-) -> SeverityMeaning:
+) -> SeverityDefinition:
     """Store the organisation's definition of a severity. Idempotent.
 
     Raises `ForbiddenError` or `InvalidInputError`.
@@ -113,7 +113,7 @@ def define_severity(
         "meaning": " ".join(clean_text(meaning, "meaning", limit=300, required=False).split()),
         "respond_minutes": respond_minutes,
     }
-    definition, _ = SeverityMeaning.objects.select_for_update().get_or_create(
+    definition, _ = SeverityDefinition.objects.select_for_update().get_or_create(
         organisation=organisation, severity=severity
     )
     if any(getattr(definition, field) != value for field, value in values.items()):

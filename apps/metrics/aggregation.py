@@ -45,7 +45,7 @@ from apps.metrics.definitions import (
 )
 from apps.metrics.selection import Selection
 from apps.rollbacks.data_loss import alias_lost_data
-from apps.rollbacks.models import Rollback, Stage
+from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.states import RollbackState, StageState
 
 MONTH, SERVICE, SEVERITY, PLAYBOOK = "month", "service", "severity", "playbook"
@@ -103,7 +103,7 @@ def select_runs(selection: Selection) -> QuerySet[Rollback]:
     earlier_runs = _get_approved_rollbacks().filter(
         incident=OuterRef("incident"), approved_at__lt=OuterRef("approved_at")
     )
-    failed_follow_ups = Stage.objects.filter(rollback=OuterRef("pk"), state=StageState.FAILED)
+    failed_follow_ups = FollowUpStage.objects.filter(rollback=OuterRef("pk"), state=StageState.FAILED)
     runs = (
         _get_approved_rollbacks()
         .filter(organisation=selection.organisation)
@@ -136,7 +136,7 @@ METRIC_SOURCES: dict[str, MetricSource] = {
     ),
     TOTAL_DURATION.name: MetricSource(select_incidents, Q(time_to_close__gte=ZERO_DURATION), "time_to_close"),
     FALSE_ALARM_RATE.name: MetricSource(
-        select_incidents, Q(alarm__right__isnull=False), match_filter=Q(alarm__right=False)
+        select_incidents, Q(detection__confirmed__isnull=False), match_filter=Q(detection__confirmed=False)
     ),
     SUCCESS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=SUCCEEDED & Q(follow_up_failed=False)),
     LOSS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=Q(lost_data=True)),

@@ -37,7 +37,7 @@ def create_from_upload(organisation: Organisation, *, by: Person, data: bytes, n
     imported = _parse_or_raise(data, {}, "Nothing was saved.")
     name = (imported.title or name or DEFAULT_DOCUMENT_NAME)[:200]
     document = Document.objects.create(
-        organisation=organisation, name=name, original=data, account={}, created_by_id=by.pk
+        organisation=organisation, name=name, original=data, import_report={}, created_by_id=by.pk
     )
     _sync_drafts(document, imported, by=by)
     return document
@@ -74,7 +74,7 @@ def is_correctable(document: Document) -> bool:
 
     Older versions of the importer did not record which drafts they made.
     """
-    return "drafts" in document.account
+    return "drafts" in document.import_report
 
 
 def reparse(document: Document) -> ImportResult:
@@ -92,7 +92,7 @@ def list_drafts(document: Document) -> Sequence[Revision]:
 
 def count_line_outcomes(document: Document) -> dict[str, int]:
     """Return the number of lines for each import outcome."""
-    outcomes = [entry["became"] for entry in document.account["lines"]]
+    outcomes = [entry["became"] for entry in document.import_report["lines"]]
     return {str(outcome): outcomes.count(outcome) for outcome in LineOutcome}
 
 
@@ -105,7 +105,7 @@ def _parse_or_raise(data: bytes, corrections: Mapping[int, str], error_suffix: s
 
 def _sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> None:
     """Create, update or discard the draft of each procedure, and store the outcome of every line."""
-    previous_drafts: Mapping[str, Any] = document.account.get("drafts", {})
+    previous_drafts: Mapping[str, Any] = document.import_report.get("drafts", {})
     revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}
     slugs: dict[str, str] = {}
     draft_records: dict[str, Any] = {}
@@ -129,8 +129,8 @@ def _sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> N
         if line_key not in draft_records:
             lifecycle.discard(_require_unmodified(revisions.get(previous["slug"]), previous["hash"]), by=by)
     entries = [asdict(entry) | {"draft": slugs.get(entry.draft, "")} for entry in imported.entries]
-    document.account = {"lines": entries, "left_out": list(imported.omissions), "drafts": draft_records}
-    document.save(update_fields=["account", "corrections"])
+    document.import_report = {"lines": entries, "left_out": list(imported.omissions), "drafts": draft_records}
+    document.save(update_fields=["import_report", "corrections"])
 
 
 def _require_unmodified(revision: Revision | None, expected_hash: str) -> Revision:

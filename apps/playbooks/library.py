@@ -14,7 +14,7 @@ from django.db.models import OuterRef, QuerySet, TextField
 from django.db.models.expressions import RawSQL
 from django.db.models.functions import Cast, Coalesce
 
-from apps.accounts.models import Role, RoleHolding
+from apps.accounts.models import Role, RoleAssignment
 from apps.accounts.roles.staffing import RoleRequirement
 from apps.approvals.rules.procedures import Procedure
 from apps.deployments.models import Environment
@@ -81,13 +81,15 @@ def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ())
 
 def _load_roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
     """Return two mappings by role slug: the ids of its active holders, and its permissions in any scope."""
-    active_holdings = RoleHolding.objects.filter(role=OuterRef("pk"), person__active=True, person__user__is_active=True)
+    active_holdings = RoleAssignment.objects.filter(
+        role=OuterRef("pk"), person__active=True, person__user__is_active=True
+    )
     roles = Role.objects.filter(organisation_id=organisation_id).order_by()
     holder_ids = ArraySubquery(active_holdings.order_by().values(key=Cast("person", TextField())))
     holders: dict[str, frozenset[str]] = {}
     permissions: dict[str, frozenset[str]] = {}
     for slug, role_permissions, scoped_permissions, person_ids in roles.values_list(
-        "slug", "rights", "grants__rights", holder_ids
+        "slug", "permission_codes", "grants__permission_codes", holder_ids
     ):
         holders[slug] = frozenset(person_ids)
         permissions[slug] = permissions.get(slug, frozenset()).union(role_permissions, scoped_permissions or ())

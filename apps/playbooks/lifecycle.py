@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.control_changes import notify_approvers
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.playbooks import events, library, permissions, publication, review, upkeep
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.difference import diff_playbooks
@@ -112,7 +112,7 @@ def publish(
     return _publish(playbook, revision, definition, by=by)
 
 
-def on_publication_granted(approval_request: Question, by: Person | System) -> None:
+def on_publication_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Publish the approved revision on behalf of the requester, in the transaction of the final approval."""
     unlocked_revision = Revision.objects.select_related("playbook").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id

@@ -23,14 +23,14 @@ class Playbook(OrganisationRow):
     review_due_at = models.DateTimeField(null=True)
     retired_at = models.DateTimeField(null=True)
     retired_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    retired_because = models.TextField(blank=True, default="", db_default="")
+    retirement_reason = models.TextField(blank=True, default="", db_default="", db_column="retired_because")
 
     class Meta:
         constraints = [
             models.UniqueConstraint(fields=["organisation", "slug"], name="one_playbook_per_slug"),
             models.CheckConstraint(
-                condition=Q(retired_at=None, retired_because="")
-                | (Q(retired_at__isnull=False) & ~Q(retired_because="")),
+                condition=Q(retired_at=None, retirement_reason="")
+                | (Q(retired_at__isnull=False) & ~Q(retirement_reason="")),
                 name="a_retired_playbook_says_why",
             ),
         ]
@@ -42,14 +42,14 @@ class Playbook(OrganisationRow):
 class Document(OrganisationRow):
     """An imported runbook, stored byte for byte and linked to the drafts created from it.
 
-    `account` is the import report: `{"lines": [{line, became, text, draft}], "left_out": [sentence], "drafts": {line:
-    {slug, hash}}}`, where `drafts` is keyed by each procedure's first line. `corrections` maps the first line of a
-    block to its manual reassignment.
+    `import_report` is the import report: `{"lines": [{line, became, text, draft}], "left_out": [sentence], "drafts":
+    {line: {slug, hash}}}`, where `drafts` is keyed by each procedure's first line. `corrections` maps the first line of
+    a block to its manual reassignment.
     """
 
     name = models.CharField(max_length=200)
     original = models.BinaryField()
-    account = models.JSONField()
+    import_report = models.JSONField(db_column="account")
     corrections = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))
     created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
@@ -60,7 +60,7 @@ class Document(OrganisationRow):
     @property
     def undecided_count(self) -> int:
         """The number of lines that need a manual decision."""
-        return sum(line["became"] == "decision" for line in self.account["lines"])
+        return sum(line["became"] == "decision" for line in self.import_report["lines"])
 
 
 class Revision(OrganisationRow):
@@ -98,22 +98,23 @@ class Revision(OrganisationRow):
         ordering = ["-number"]
 
 
-class Unsaved(OrganisationRow):
+class AutosavedForm(OrganisationRow):
     """One person's autosaved input on one editor page, so that closing a tab loses nothing. Private to them.
 
-    `place` identifies the page: `text`, a section such as `parts/agreement`, or `steps/3`. `playbook` is null for a
+    `page` identifies the page: `text`, a section such as `parts/agreement`, or `steps/3`. `playbook` is null for a
     playbook that does not exist yet.
     """
 
     playbook = TenantForeignKey(Playbook, null=True, related_name="+", on_delete=models.CASCADE)
     person = TenantForeignKey("accounts.Person", related_name="+", on_delete=models.CASCADE)
-    place = models.CharField(max_length=60)
+    page = models.CharField(max_length=60, db_column="place")
     fields = models.JSONField()
-    kept_at = models.DateTimeField(auto_now=True)
+    saved_at = models.DateTimeField(auto_now=True, db_column="kept_at")
 
     class Meta:
+        db_table = "playbooks_unsaved"
         constraints = [
             models.UniqueConstraint(
-                fields=["person", "playbook", "place"], name="one_unsaved_text_per_page", nulls_distinct=False
+                fields=["person", "playbook", "page"], name="one_unsaved_text_per_page", nulls_distinct=False
             )
         ]

@@ -14,7 +14,7 @@ from django.urls import reverse
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.approvals.control_changes import store_change
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.rules.approvers import get_approvers, list_approver_roles
@@ -33,7 +33,7 @@ DUE_MINUTES = 24 * 60
 EXPIRES_MINUTES = 7 * 24 * 60
 
 
-def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> Question | None:
+def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> ApprovalRequest | None:
     """Create an approval request for the reviewers, or for those that a stricter rule requires.
 
     Returns None if no approval is needed or SYSTEM publishes. The caller must hold the playbook's row lock. Raises
@@ -95,7 +95,7 @@ def describe_weakening(revision: Revision, playbook: Playbook) -> str:
     return find_weakening(get_definition(revision), current_definition, list_approver_roles(playbook.organisation_id))
 
 
-def list_facts(approval_request: Question) -> list[lifecycle.Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
     """Return the facts shown to approvers."""
     revision = Revision.objects.select_related("playbook").get(pk=approval_request.subject_id)
     weakening = describe_weakening(revision, revision.playbook)
@@ -125,7 +125,7 @@ def get_approval_content(revision: Revision) -> dict[str, Any]:
     return {"revision": str(revision.pk), "content": revision.content_hash, "comment": revision.comment}
 
 
-def require_unchanged(revision: Revision, approval_request: Question) -> None:
+def require_unchanged(revision: Revision, approval_request: ApprovalRequest) -> None:
     """Raise if the draft no longer matches the content hash of the approval request."""
     if lifecycle.hash_content(get_approval_content(revision)) != approval_request.content_hash:
         raise lifecycle.StaleRequestError(
@@ -133,29 +133,31 @@ def require_unchanged(revision: Revision, approval_request: Question) -> None:
         )
 
 
-def get_open_requests(revision: Revision) -> QuerySet[Question]:
+def get_open_requests(revision: Revision) -> QuerySet[ApprovalRequest]:
     """Return the open approval request for a revision as a queryset, which may be empty."""
-    open_requests = Question.objects.filter(organisation_id=revision.organisation_id, kind=APPROVAL_KIND, state="open")
+    open_requests = ApprovalRequest.objects.filter(
+        organisation_id=revision.organisation_id, kind=APPROVAL_KIND, state="open"
+    )
     return open_requests.filter(subject_kind="revision", subject_id=str(revision.pk))
 
 
 def find_rejecting_vote(revision: Revision) -> Vote | None:
     """Return the vote that last rejected the draft, unless review was requested again since."""
-    approval_requests = Question.objects.filter(
+    approval_requests = ApprovalRequest.objects.filter(
         organisation_id=revision.organisation_id, kind=APPROVAL_KIND, subject_id=str(revision.pk)
     )
-    latest_request = approval_requests.order_by("-asked_at").first()
+    latest_request = approval_requests.order_by("-requested_at").first()
     if latest_request is None or latest_request.state != "rejected":
         return None
     return latest_request.votes.filter(decision="reject").select_related("person").order_by("-pk").first()
 
 
-def lock_open_requests(revision: Revision) -> list[Question]:
+def lock_open_requests(revision: Revision) -> list[ApprovalRequest]:
     """Lock the revision's open approval request. Call it before locking the playbook, the same order as voting."""
     return list(get_open_requests(revision).select_for_update())
 
 
-def withdraw(approval_requests: list[Question], *, by: Person, reason: str) -> None:
+def withdraw(approval_requests: list[ApprovalRequest], *, by: Person, reason: str) -> None:
     """Void approval requests whose draft was changed or discarded."""
     for approval_request in approval_requests:
         lifecycle.void(approval_request, by=by, reason=reason)

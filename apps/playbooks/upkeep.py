@@ -102,10 +102,10 @@ def retire(playbook: Playbook, *, by: Person | System, reason: str) -> Playbook:
     playbook = _lock_playbook(playbook)
     if playbook.retired_at:
         raise ApplicationError(
-            f"{playbook.name} is already retired: {playbook.retired_because}", code="already_retired"
+            f"{playbook.name} is already retired: {playbook.retirement_reason}", code="already_retired"
         )
-    playbook.retired_at, playbook.retired_by_id, playbook.retired_because = database_now(), by.pk, reason
-    playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
+    playbook.retired_at, playbook.retired_by_id, playbook.retirement_reason = database_now(), by.pk, reason
+    playbook.save(update_fields=["retired_at", "retired_by", "retirement_reason"])
     record_event(events.RETIRED, playbook, by=by, playbook=playbook.name, reason=reason)
     return playbook
 
@@ -117,8 +117,8 @@ def reinstate(playbook: Playbook, *, by: Person) -> Playbook:
     playbook = _lock_playbook(playbook)
     if not playbook.retired_at:
         raise ApplicationError(f"{playbook.name} is not retired.", code="not_retired")
-    playbook.retired_at, playbook.retired_by, playbook.retired_because = None, None, ""
-    playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
+    playbook.retired_at, playbook.retired_by, playbook.retirement_reason = None, None, ""
+    playbook.save(update_fields=["retired_at", "retired_by", "retirement_reason"])
     record_event(events.REINSTATED, playbook, by=by, playbook=playbook.name)
     return playbook
 

@@ -18,7 +18,7 @@ from apps.incidents.models import Incident
 from apps.postmortems import evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
 from apps.postmortems.meeting import build_calendar_response, get_default_start
-from apps.postmortems.models import SECTION_TITLES, Postmortem, Wording
+from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS, render_public_document
 from apps.timeline import entries
 from apps.timeline.entries import format_timestamp
@@ -194,13 +194,13 @@ def _get_postmortem(request: Request, id: str) -> Postmortem:
 
 
 def _serialize_postmortem(postmortem: Postmortem) -> dict[str, Any]:
-    latest: Wording = postmortem.latest_revision
+    latest: PostmortemRevision = postmortem.latest_revision
     return {
         "incident": str(postmortem.incident_id),
         "state": postmortem.state,
         "number": latest.number,
         **{name: getattr(latest, name) for name in SECTION_TITLES},
-        "chosen": latest.chosen,
+        "chosen": latest.event_seqs,
         "author": {"id": str(latest.author_id), "name": latest.author.name},
         "written_at": format_timestamp(latest.written_at),
         "reviewed_at": format_timestamp(postmortem.reviewed_at),

@@ -12,19 +12,19 @@ from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
 from apps.postmortems.follow_ups import format_tasks, list_tasks
 from apps.postmortems.html_as_text import escape_html
-from apps.postmortems.models import SECTION_TITLES, Wording
+from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.timeline.models import Event
 
 HEADING_DEMOTION = {"#": "##"}  # prefix to add, by a line's first character
 METRICS_TABLE_HEADER = ("| Metric | Actual | Target |", "|---|---|---|")
 
 
-def export_markdown(incident: Incident, wording: Wording) -> str:
+def export_markdown(incident: Incident, wording: PostmortemRevision) -> str:
     """Return the document with HTML escaped, so that it is safe in external Markdown renderers."""
     return escape_html(render_document(incident, wording))
 
 
-def render_document(incident: Incident, wording: Wording) -> str:
+def render_document(incident: Incident, wording: PostmortemRevision) -> str:
     """Render a revision with its timeline, and the incident's current metrics and action items."""
     parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(incident.title)}"]
     parts += [
@@ -32,7 +32,7 @@ def render_document(incident: Incident, wording: Wording) -> str:
         for name, title in SECTION_TITLES.items()
         if (text := getattr(wording, name))
     ]
-    if events := timeline_selection.get_selected(incident, wording.chosen):
+    if events := timeline_selection.get_selected(incident, wording.event_seqs):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
     parts.append(
         "## Metrics\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])

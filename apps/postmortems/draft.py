@@ -44,9 +44,9 @@ def _draft_summary(incident: Incident) -> str:
         f"{incident.title} ({incident.severity}; {location}), from {started_at:%d %B %Y, %H:%M %Z}{duration_text}."
     ]
     successful_runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False)
-    for run in successful_runs.select_related("question").order_by("finished_at"):
+    for run in successful_runs.select_related("approval_request").order_by("finished_at"):
         finished_at = timezone.localtime(run.finished_at, zone)
-        lines.append(f"{run.question.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
+        lines.append(f"{run.approval_request.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
     return "\n".join(lines)
 
 

@@ -9,7 +9,7 @@ from django.http import HttpResponse
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.checklists.models import Tick
+from apps.checklists.models import ItemCompletion
 from apps.communications.api.updates import as_json as update_as_json
 from apps.incidents.api.serializers import as_json
 from apps.incidents.models import Attachment, Incident
@@ -66,7 +66,9 @@ def _iter_files(incident: Incident) -> Iterator[tuple[str, Iterable[bytes]]]:
 
 
 def _iter_completions(incident: Incident) -> Iterator[dict[str, object]]:
-    completions = Tick.objects.filter(item__checklist__incident=incident).select_related("person", "item__checklist")
+    completions = ItemCompletion.objects.filter(item__checklist__incident=incident).select_related(
+        "person", "item__checklist"
+    )
     for completion in completions.order_by("at"):
         outcome = {"result": completion.result, "note": completion.note, "evidence": completion.evidence}
         location = {"checklist": completion.item.checklist.title, "item": completion.item.text}

@@ -14,7 +14,7 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.outbox import enqueue
 from apps.incidents.models import Incident
@@ -35,7 +35,7 @@ class Task:
     """An action item, and the notice that created its tracker issue, if any."""
 
     item: Item
-    issue: Notice | None
+    issue: Notification | None
 
 
 def list_tasks(incident: Incident) -> list[Task]:
@@ -43,7 +43,7 @@ def list_tasks(incident: Incident) -> list[Task]:
     queryset = Item.objects.filter(checklist__incident=incident, checklist__title__in=CHECKLIST_TITLES)
     items = list(queryset.select_related("owner").order_by("position"))
     item_ids_by_key = {get_issue_key(item): item.pk for item in items}
-    notices = Notice.objects.filter(
+    notices = Notification.objects.filter(
         organisation_id=incident.organisation_id, reason__in=item_ids_by_key
     ).select_related("connection")
     issues = {item_ids_by_key[notice.reason]: notice for notice in notices} if items else {}

@@ -13,7 +13,7 @@ from apps.accounts.pickers.registry import get_picker
 from apps.incidents.models import Incident
 from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD
 from apps.postmortems.meeting import get_default_start
-from apps.postmortems.models import SECTION_TITLES, Wording
+from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
 
 MAX_REVISION_NUMBER = 2**31 - 1
@@ -38,7 +38,7 @@ class RevisionForm(forms.Form):
     based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
-    def __init__(self, data: Any, *, wording: Wording, numbers: list[int]) -> None:
+    def __init__(self, data: Any, *, wording: PostmortemRevision, numbers: list[int]) -> None:
         current_values = {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
         super().__init__(data, initial={**current_values, "based_on": wording.number})
         for name, title in SECTION_TITLES.items():

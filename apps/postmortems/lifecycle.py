@@ -14,7 +14,7 @@ from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import clean_text
 from apps.postmortems import events, timeline_selection
 from apps.postmortems.draft import build_initial_content
-from apps.postmortems.models import SECTION_TITLES, Postmortem, Wording
+from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
 from apps.postmortems.states import PostmortemState, transition
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
@@ -44,7 +44,7 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
 
 
 @transaction.atomic
-def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mapping[str, Any]) -> Wording:
+def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mapping[str, Any]) -> PostmortemRevision:
     """Save a new revision and return the postmortem to draft. Fields missing from `changes` are kept.
 
     Performs a three-way merge against revision `based_on`, so concurrent edits to other fields are kept. If both sides
@@ -53,7 +53,7 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     postmortem = _lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
     cleaned, latest = _clean_changes(postmortem, changes), postmortem.latest_revision
-    base = postmortem.wordings.filter(number=based_on).first()
+    base = postmortem.revisions.filter(number=based_on).first()
     if base is None:
         raise InvalidInputError("Post-mortem revision not found.", field="based_on")
     edits = {name: value for name, value in cleaned.items() if value != getattr(base, name)}
@@ -122,7 +122,7 @@ def _lock(postmortem: Postmortem) -> Postmortem:
     return queryset.get(pk=postmortem.pk)
 
 
-def _require_latest(latest: Wording, number: int) -> None:
+def _require_latest(latest: PostmortemRevision, number: int) -> None:
     if latest.number != number:
         raise ApplicationError(
             f"{latest.author.name} has edited the post-mortem since you opened it. Nothing was changed. "
@@ -155,13 +155,13 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
     return sorted(set(numbers))
 
 
-def _create_revision(postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any]) -> Wording:
-    return Wording.objects.create(
+def _create_revision(postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any]) -> PostmortemRevision:
+    return PostmortemRevision.objects.create(
         organisation_id=postmortem.organisation_id, postmortem=postmortem, number=number, author=by, **content
     )
 
 
-def _get_content(wording: Wording) -> dict[str, Any]:
+def _get_content(wording: PostmortemRevision) -> dict[str, Any]:
     return {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
 
 

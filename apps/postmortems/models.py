@@ -20,11 +20,11 @@ SECTION_TITLES = {
 
 
 class Postmortem(OrganisationRow):
-    """The postmortem of an incident. Its current content is its latest `Wording`."""
+    """The postmortem of an incident. Its current content is its latest `PostmortemRevision`."""
 
     incident = TenantOneToOneField("incidents.Incident", related_name="postmortem")
     state = models.CharField(max_length=12, choices=PostmortemState, default=PostmortemState.DRAFT)
-    begun_at = models.DateTimeField(auto_now_add=True)
+    started_at = models.DateTimeField(auto_now_add=True, db_column="begun_at")
     reviewer = TenantForeignKey("accounts.Person", null=True, related_name="+")
     reviewed_at = models.DateTimeField(null=True)
     published_at = models.DateTimeField(null=True)
@@ -41,17 +41,17 @@ class Postmortem(OrganisationRow):
         ]
 
     @property
-    def latest_revision(self) -> Wording:
-        return self.wordings.select_related("author").latest("number")
+    def latest_revision(self) -> PostmortemRevision:
+        return self.revisions.select_related("author").latest("number")
 
     def get_absolute_url(self) -> str:
         return reverse("postmortems:postmortem", args=[self.incident_id])
 
 
-class Wording(OrganisationRow):
-    """One revision of a postmortem. `chosen` holds the sequence numbers of the events in its timeline."""
+class PostmortemRevision(OrganisationRow):
+    """One revision of a postmortem. `event_seqs` holds the sequence numbers of the events in its timeline."""
 
-    postmortem = TenantForeignKey(Postmortem, related_name="wordings", db_index=False)
+    postmortem = TenantForeignKey(Postmortem, related_name="revisions", db_index=False)
     number = models.PositiveIntegerField()
     author = TenantForeignKey("accounts.Person", related_name="+")
     written_at = models.DateTimeField(auto_now_add=True)
@@ -60,8 +60,9 @@ class Wording(OrganisationRow):
     causes = models.TextField(blank=True)
     went_well = models.TextField(blank=True)
     went_badly = models.TextField(blank=True)
-    chosen = ArrayField(models.BigIntegerField(), default=list)
+    event_seqs = ArrayField(models.BigIntegerField(), default=list, db_column="chosen")
 
     class Meta:
+        db_table = "postmortems_wording"
         constraints = [models.UniqueConstraint(fields=["postmortem", "number"], name="one_wording_per_number")]
         ordering = ["-number"]

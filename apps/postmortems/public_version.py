@@ -12,7 +12,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents import streams
 from apps.incidents.models import Client, Incident
 from apps.postmortems.html_as_text import escape_html
-from apps.postmortems.models import SECTION_TITLES, Wording
+from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.timeline.entries import serialize_public_event
 from apps.timeline.models import Event
 
@@ -26,7 +26,9 @@ BRACKETED_REFERENCE_RE = re.compile(rf" \({REFERENCE_RE.pattern}\)")
 MIN_NAME_PART_LENGTH = 3  # shorter parts are often ordinary words
 
 
-def render_public_document(incident: Incident, wording: Wording, sections: Iterable[str] = DEFAULT_SECTIONS) -> str:
+def render_public_document(
+    incident: Incident, wording: PostmortemRevision, sections: Iterable[str] = DEFAULT_SECTIONS
+) -> str:
     """Render the given sections as Markdown. Confidential text is visibly replaced, not silently removed.
 
     Redaction is best effort, so the result must be reviewed before it is shared.

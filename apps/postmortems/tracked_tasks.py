@@ -14,7 +14,7 @@ from apps.accounts import attempt_counter
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
 from apps.providers import registry
 from apps.providers.connections import credentials
@@ -56,7 +56,7 @@ def poll_due_issues() -> int:
     return closed_count
 
 
-def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notice) -> bool:
+def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notification) -> bool:
     """Close the task if its issue is closed. An unreadable issue is retried in a later round."""
     try:
         config = credentials.load_config(notice.required_connection)
@@ -68,7 +68,7 @@ def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notice) -> b
     return issue_status is not None and issue_status.closed and _close_task(item, notice, issue_status)
 
 
-def _close_task(item: Item, notice: Notice, issue_status: IssueStatus) -> bool:
+def _close_task(item: Item, notice: Notification, issue_status: IssueStatus) -> bool:
     return checklists.close_from_tracker(
         item,
         result=DONE if issue_status.done else NOT_APPLICABLE,
@@ -79,13 +79,13 @@ def _close_task(item: Item, notice: Notice, issue_status: IssueStatus) -> bool:
     )
 
 
-def _iter_open_tasks(connection: Connection | None = None) -> Iterator[tuple[Item, Notice]]:
+def _iter_open_tasks(connection: Connection | None = None) -> Iterator[tuple[Item, Notification]]:
     """Yield `(item, notice)` for each open task that has an issue, optionally for one connection only."""
     items = Item.objects.filter(state=OPEN, checklist__title__in=CHECKLIST_TITLES)
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     open_items = {get_issue_key(item): item for item in items}
-    notices = Notice.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
+    notices = Notification.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
     notices = notices.filter(connection=connection) if connection else notices.exclude(connection=None)
     for notice in notices.select_related("connection").order_by("created_at"):
         yield open_items[notice.reason], notice

@@ -34,7 +34,7 @@ from apps.postmortems.forms import (
 )
 from apps.postmortems.lifecycle import TIMELINE_FIELD
 from apps.postmortems.meeting import build_calendar_response, get_default_start
-from apps.postmortems.models import SECTION_TITLES, Postmortem, Wording
+from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
 from apps.timeline.entries import may_read_audit_log, parse_int_param
 from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
@@ -215,7 +215,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "revision": wording,
         "is_old_revision": wording.number != latest.number,
         "parts": parse_printed_playbook(render_document(incident, wording)),
-        "revisions": postmortem.wordings.select_related("author")[:MAX_LISTED_REVISIONS],
+        "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),
         "meeting_form": MeetingForm(incident=incident),
@@ -236,12 +236,12 @@ def _get_postmortem(incident: Incident) -> Postmortem:
     return postmortem
 
 
-def _get_requested_revision(request: Request, postmortem: Postmortem) -> Wording:
+def _get_requested_revision(request: Request, postmortem: Postmortem) -> PostmortemRevision:
     """Return the revision named in the query string, or the latest one."""
     revision_number = parse_int_param(request, "revision", 0, MAX_REVISION_NUMBER)
     if not revision_number:
         return postmortem.latest_revision
-    wording = postmortem.wordings.select_related("author").filter(number=revision_number).first()
+    wording = postmortem.revisions.select_related("author").filter(number=revision_number).first()
     if wording is None:
         raise NotFoundError("Post-mortem revision not found.")
     return wording

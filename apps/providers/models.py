@@ -22,7 +22,7 @@ class Connection(OrganisationRow):
     provider = models.SlugField(max_length=40)
     base_url = models.URLField(max_length=500, blank=True)
     settings = models.JSONField(default=dict)
-    sealed_credentials = models.TextField(blank=True)
+    encrypted_credentials = models.TextField(blank=True, db_column="sealed_credentials")
     version = models.PositiveIntegerField(default=1)
     created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
@@ -46,7 +46,7 @@ class Receipt(OrganisationRow):
     connection = TenantForeignKey(Connection, related_name="receipts")
     fingerprint = models.CharField(max_length=64)  # SHA-256 of the bytes
     body = models.BinaryField()
-    kept_at = models.DateTimeField(auto_now_add=True)
+    received_at = models.DateTimeField(auto_now_add=True, db_column="kept_at")
 
     class Meta:
         constraints = [
@@ -60,7 +60,7 @@ class Delivery(OrganisationRow):
     connection = TenantForeignKey(Connection, related_name="deliveries")
     delivery_id = models.CharField(max_length=200)
     event = models.CharField(max_length=200)
-    taken_at = models.DateTimeField(auto_now_add=True)
+    processed_at = models.DateTimeField(auto_now_add=True, db_column="taken_at")
 
     class Meta:
         constraints = [

@@ -15,15 +15,15 @@ from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_pla
 from apps.rollbacks.states import StepState
 from rollback_portal.sdk.contract import Risk
 
-HAS_PLANNED_LOSS = ~Q(question__losses=[])
+HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
 
 
 def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Load what `get_losses` needs. Plans and steps are read only for incomplete runs with a planned loss."""
     plan = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
-    steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__question__losses=[])
+    steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__approval_request__losses=[])
     return (
-        runs.select_related("question")
+        runs.select_related("approval_request")
         .annotate(incomplete_plan=Case(When(HAS_PLANNED_LOSS & Q(_is_incomplete("pk")), then=plan)))
         .prefetch_related(Prefetch("steps", steps.prefetch_related("attempts"), to_attr="loss_steps"))
     )
@@ -32,13 +32,13 @@ def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 def get_losses(run: Any) -> list[str]:
     """Return the losses of a run from `prefetch_loss_data`. Those that may not have happened are marked."""
     if run.incomplete_plan is None or not run.loss_steps:
-        return list(run.question.losses)
+        return list(run.approval_request.losses)
     return _losses_of_steps(run.loss_steps, parse_plan(run.incomplete_plan))
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Add the boolean alias `lost_data`. Evaluates the incomplete runs that have a planned loss."""
-    incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "question__losses")
+    incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "approval_request__losses")
     lossless = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
     return runs.alias(lost_data=Case(When(HAS_PLANNED_LOSS & ~Q(pk__in=lossless), then=True), default=False))
 

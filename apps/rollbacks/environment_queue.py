@@ -34,7 +34,7 @@ def is_only_monitoring(run: Rollback) -> bool:
     return (
         bool(remaining_steps)
         and remaining_steps[0].state == "running"
-        and bool(remaining_steps[0].holding)
+        and bool(remaining_steps[0].hold_progress)
         and all(map(_is_passive_step, remaining_steps))
     )
 

@@ -117,7 +117,7 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
         state_label = rollback.get_state_display()
         return NextStep(
             state_label,
-            f"In progress: {rollback.question.title}.",
+            f"In progress: {rollback.approval_request.title}.",
             rollback.state,
             "rollback",
             url,
@@ -136,7 +136,7 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
 def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> NextStep | None:
     """Link to an open step approval request, preferring one that `person` may vote on."""
     approval_requests = list(
-        get_open_requests(rollback.steps.values_list("pk", flat=True)).prefetch_related("seats", "votes")
+        get_open_requests(rollback.steps.values_list("pk", flat=True)).prefetch_related("slots", "votes")
     )
     if not approval_requests:
         return None
@@ -198,8 +198,8 @@ def list_due_playbook_reviews(organisation_id: UUID) -> list[DueItem]:
 
 def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
     """Return the next step for a run that is waiting for approval to start."""
-    approval_request = rollback.question
-    prefetch_related_objects([approval_request], "seats", "votes")
+    approval_request = rollback.approval_request
+    prefetch_related_objects([approval_request], "slots", "votes")
     until = approval_request.current_deadline
     if approval_request.state == "open" and self_approval.needs_no_approvers(approval_request):
         return NextStep(
@@ -214,7 +214,7 @@ def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: s
         )
     approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
     summary = (
-        f"{approval_count} of {len(approval_request.seats.all())} approvals. Requested by "
+        f"{approval_count} of {len(approval_request.slots.all())} approvals. Requested by "
         f"{approval_request.requester.name}."
     )
     summary += " The request is overdue but can still be approved." if approval_request.is_overdue else ""
@@ -268,10 +268,10 @@ def list_freezable_runs(organisation_id: Any) -> list[BlockedWork]:
     """Return the organisation's rollbacks that a freeze can block, latest first. Two queries."""
     rollbacks = Rollback.objects.filter(
         organisation_id=organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
-    ).select_related("question", "environment__service", "plan")
+    ).select_related("approval_request", "environment__service", "plan")
     return [
         BlockedWork(
-            title=f"{rollback.reference} {rollback.question.title}",
+            title=f"{rollback.reference} {rollback.approval_request.title}",
             text=FREEZE_MESSAGES[rollback.state],
             url=reverse("rollbacks:detail", args=[rollback.pk]),
             environment=rollback.environment,
@@ -287,10 +287,10 @@ def get_erasure_blocker(person: Person) -> str:
     runs = Rollback.objects.filter(
         organisation_id=person.organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
     )
-    for run in runs.select_related("question").order_by("-proposed_at"):
+    for run in runs.select_related("approval_request").order_by("-proposed_at"):
         if run.requester_id == person.pk:
             involvement = "proposed it"
-        elif run.question.votes.filter(person=person, withdrawn_at=None).exists():
+        elif run.approval_request.votes.filter(person=person, withdrawn_at=None).exists():
             involvement = "reviewed it"
         elif _plan_mentions(run, person):
             involvement = "is named in its plan"
@@ -316,7 +316,7 @@ def _get_latest_run(incident: Incident) -> Rollback | None:
     runs = Rollback.objects.filter(Q(kind="rollback") | is_unfinished, incident=incident)
     return (
         runs.select_related(
-            "question__requester", "target", "service", "revision__playbook", "incident", "plan", "organisation"
+            "approval_request__requester", "target", "service", "revision__playbook", "incident", "plan", "organisation"
         )
         .order_by("-proposed_at")
         .first()

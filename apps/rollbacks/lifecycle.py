@@ -11,7 +11,7 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests import self_approval
 from apps.approvals.requests.vote_consumption import translate_vote_errors
@@ -55,11 +55,11 @@ def vote(
         if decision == "approve" and rollback.state == RollbackState.AWAITING_APPROVAL and is_stale(rollback):
             raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
         try:
-            if decision == "approve" and self_approval.needs_no_approvers(rollback.question):
+            if decision == "approve" and self_approval.needs_no_approvers(rollback.approval_request):
                 _start_self_approved(rollback, by=by, plan_hash=plan_hash, accepts=accepts, confirm=confirm)
                 return None
             return approvals.vote(
-                rollback.question,
+                rollback.approval_request,
                 by=by,
                 decision=decision,
                 content_hash=plan_hash,
@@ -77,7 +77,7 @@ def _start_self_approved(
     rollback: Rollback, *, by: Person, plan_hash: str, accepts: Sequence[str], confirm: str
 ) -> None:
     """Start a run that needs no other approver, and record each accepted loss in the audit log."""
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     if self_approval.start(approval_request, by=by, content_hash=plan_hash, accepts=accepts, confirm=confirm):
         for loss in approval_request.losses:
             record_event(events.LOSS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, loss=loss)
@@ -88,9 +88,9 @@ def is_stale(rollback: Rollback) -> bool:
     return rollback.is_stale_in(Environment.objects.get(pk=rollback.environment_id))
 
 
-def start(approval_request: Question, by: Person | System) -> None:
+def start(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Queue the run whose approval request was just granted. The database revalidates the votes."""
-    rollback = lock(Rollback.objects.get(question=approval_request))
+    rollback = lock(Rollback.objects.get(approval_request=approval_request))
     if is_stale(rollback):
         raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
     if not approval_request.break_glass_id:
@@ -109,17 +109,17 @@ def start(approval_request: Question, by: Person | System) -> None:
     begin_or_enqueue(rollback, by)
 
 
-def reject(approval_request: Question, by: Person) -> None:
+def reject(approval_request: ApprovalRequest, by: Person) -> None:
     """Close the rollback whose approval request was rejected."""
-    rollback = lock(Rollback.objects.get(question=approval_request))
+    rollback = lock(Rollback.objects.get(approval_request=approval_request))
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
     transition_run(rollback, RollbackState.REJECTED, reason=note)
     record_event(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=approval_request.title)
 
 
-def expire(approval_request: Question) -> None:
+def expire(approval_request: ApprovalRequest) -> None:
     """Close the rollback whose approval request expired."""
-    rollback = lock(Rollback.objects.get(question=approval_request))
+    rollback = lock(Rollback.objects.get(approval_request=approval_request))
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         reason = (
             "The run was not started before the plan expired."
@@ -167,7 +167,7 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     return _clear_pause(rollback, by=by, reason=reason)
 
 
-def resume_after_approval(approval_request: Question, by: Person | System) -> None:
+def resume_after_approval(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Resume on the requester's behalf once the extra approval for a long pause is granted."""
     step = Step.objects.select_related("rollback").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
@@ -186,7 +186,12 @@ def _clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
         transition_run(rollback, RollbackState.RUNNING)
         _reset_step_timers(rollback)
     record_event(
-        events.RESUMED, rollback, by=by, incident=rollback.incident_id, title=rollback.question.title, reason=reason
+        events.RESUMED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        title=rollback.approval_request.title,
+        reason=reason,
     )
     wake.wake_on_commit(rollback)
     return rollback
@@ -202,9 +207,9 @@ def cancel(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     rollback = lock_with_approval_request(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
     _require_allowed(permissions.can_cancel(rollback), rollback)
-    title, full_reason = rollback.question.title, _clean_reason(reason)
+    title, full_reason = rollback.approval_request.title, _clean_reason(reason)
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        approvals.void(rollback.question, by=by, reason=full_reason)
+        approvals.void(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
     elif rollback.state == RollbackState.QUEUED and environment_queue.list_runs_ahead(rollback):
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
@@ -231,7 +236,7 @@ def lock(rollback: Rollback) -> Rollback:
     waiting for the lock.
     """
     Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
-    return Rollback.objects.select_related("question", "incident", "organisation").get(pk=rollback.pk)
+    return Rollback.objects.select_related("approval_request", "incident", "organisation").get(pk=rollback.pk)
 
 
 def lock_with_approval_request(rollback: Rollback) -> Rollback:
@@ -239,10 +244,10 @@ def lock_with_approval_request(rollback: Rollback) -> Rollback:
 
     Raises the approvals app's stale error if the rollback was replanned in the meantime.
     """
-    approval_request_id = Rollback.objects.values_list("question_id", flat=True).get(pk=rollback.pk)
-    Question.objects.select_for_update().get(pk=approval_request_id)
+    approval_request_id = Rollback.objects.values_list("approval_request_id", flat=True).get(pk=rollback.pk)
+    ApprovalRequest.objects.select_for_update().get(pk=approval_request_id)
     rollback = lock(rollback)
-    if rollback.question_id != approval_request_id:
+    if rollback.approval_request_id != approval_request_id:
         raise approvals.StaleRequestError(
             "The plan was just updated, so your action was not applied. Review the new plan.",
             plan_hash=rollback.plan_hash,
@@ -273,7 +278,7 @@ def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:
             rollback,
             by=by,
             incident=rollback.incident_id,
-            title=rollback.question.title,
+            title=rollback.approval_request.title,
             ahead=blocking_run.reference,
         )
         wake.wake_on_commit(rollback)

@@ -89,7 +89,7 @@ class Rollback(OrganisationRow):
     requester = TenantForeignKey("accounts.Person", related_name="+")
     plan = TenantForeignKey(Plan, related_name="rollbacks")
     plan_hash = models.CharField(max_length=64)
-    question = TenantForeignKey("approvals.Question", related_name="+")
+    approval_request = TenantForeignKey("approvals.ApprovalRequest", related_name="+", db_column="question_id")
     state = models.CharField(max_length=20, choices=RollbackState, default=RollbackState.AWAITING_APPROVAL)
     reason = models.TextField(blank=True)  # why it needs an operator, failed or was cancelled
     fence = models.BigIntegerField(default=0)
@@ -162,25 +162,29 @@ class Step(OrganisationRow):
     provider = models.CharField(max_length=40, blank=True)
     action = models.CharField(max_length=60, blank=True)
     on_failure = models.CharField(max_length=12, default="halt")
-    usual_seconds = models.FloatField(default=0)
-    gives_up_seconds = models.FloatField(default=0)
+    typical_seconds = models.FloatField(default=0, db_column="usual_seconds")
+    timeout_seconds = models.FloatField(default=0, db_column="gives_up_seconds")
     state = models.CharField(max_length=12, choices=StepState, default=StepState.PENDING)
     started_at = models.DateTimeField(null=True)
     applied_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
     message = models.TextField(blank=True)
-    lamps = models.JSONField(default=dict)  # requested, accepted, serving: {state, text, at}
+    indicators = models.JSONField(default=dict, db_column="lamps")  # requested, accepted, serving: {state, text, at}
     proof = models.JSONField(default=list)  # [{mark, text}]
     baseline = models.JSONField(default=dict)
-    holding = models.JSONField(null=True)  # progress of a check with a hold time
+    hold_progress = models.JSONField(null=True, db_column="holding")  # progress of a check with a hold time
     compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
     undo_until = models.DateTimeField(null=True)  # deadline for verifying an accepted undo
     max_attempts = models.PositiveSmallIntegerField(default=5)
-    allowed_after = models.PositiveSmallIntegerField(default=0)  # last attempt reviewed by an operator
+    last_reviewed_attempt = models.PositiveSmallIntegerField(
+        default=0, db_column="allowed_after"
+    )  # last attempt reviewed by an operator
     agreement = models.CharField(
         max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True
     )  # see 0008
-    question = TenantForeignKey("approvals.Question", null=True, related_name="+")  # its latest approval request
+    approval_request = TenantForeignKey(
+        "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
+    )  # its latest approval request
 
     class Meta:
         ordering = ["position"]
@@ -205,7 +209,7 @@ class Step(OrganisationRow):
         return "before" not in self.baseline or "released" in self.baseline
 
 
-class Stage(OrganisationRow):
+class FollowUpStage(OrganisationRow):
     """A period after a run in which the plan's follow-up checks are run."""
 
     rollback = TenantForeignKey(Rollback, related_name="stages", db_index=False)
@@ -215,12 +219,13 @@ class Stage(OrganisationRow):
     begins_at = models.DateTimeField()
     ends_at = models.DateTimeField()
     state = models.CharField(max_length=12, choices=StageState, default=StageState.WAITING)
-    seen = models.JSONField(default=dict)  # latest result of each check
+    results = models.JSONField(default=dict, db_column="seen")  # latest result of each check
     message = models.TextField(blank=True)
     wake_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
 
     class Meta:
+        db_table = "rollbacks_stage"
         ordering = ["position"]
         constraints = [
             models.UniqueConstraint(fields=["rollback", "position"], name="one_stage_per_position"),
@@ -301,13 +306,13 @@ class RowCount(OrganisationRow):
     """Row counts of a production database at one time. `counts` is null while counting or if no result came back."""
 
     environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
-    question = models.CharField(max_length=120)  # identifies the connection and the query
+    query_key = models.CharField(max_length=120, db_column="question")  # identifies the connection and the query
     counts = models.JSONField(null=True)
     counted_at = models.DateTimeField()
     next_at = models.DateTimeField()
 
     class Meta:
-        indexes = [models.Index(fields=["environment", "question", "-counted_at"], name="row_counts_newest_first")]
+        indexes = [models.Index(fields=["environment", "query_key", "-counted_at"], name="row_counts_newest_first")]
 
 
 class Worker(models.Model):
@@ -316,7 +321,7 @@ class Worker(models.Model):
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     owner = models.CharField(max_length=200, unique=True)
     started_at = models.DateTimeField()
-    beat_at = models.DateTimeField()
+    heartbeat_at = models.DateTimeField(db_column="beat_at")
     schema_epoch = models.PositiveIntegerField(default=1)
     details: Any = models.JSONField(default=dict)
 
@@ -324,16 +329,17 @@ class Worker(models.Model):
         return self.owner
 
 
-class Ground(models.Model):
+class DatabaseIdentity(models.Model):
     """Singleton: the Postgres cluster and timeline that a worker last observed. Used to detect a restore."""
 
-    stands_on = models.CharField(max_length=80)
+    fingerprint = models.CharField(max_length=80, db_column="stands_on")
 
     class Meta:
+        db_table = "rollbacks_ground"
         constraints = [models.CheckConstraint(condition=Q(id=1), name="there_is_one_ground")]
 
     def __str__(self) -> str:
-        return self.stands_on
+        return self.fingerprint
 
 
 class KnownKeys(models.Model):

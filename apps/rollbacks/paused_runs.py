@@ -11,9 +11,9 @@ from datetime import datetime
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.evaluation import SubjectPolicy
@@ -38,7 +38,7 @@ def get_pause_start(rollback: Rollback, now: datetime) -> datetime:
 
 def is_approval_expired(rollback: Rollback, now: datetime) -> bool:
     """Return True if a paused run has done nothing and its approval has expired, so it must be replanned."""
-    return _is_paused(rollback) and now >= rollback.question.expires_at and not _has_made_changes(rollback)
+    return _is_paused(rollback) and now >= rollback.approval_request.expires_at and not _has_made_changes(rollback)
 
 
 def require_unexpired_approval(rollback: Rollback, now: datetime) -> None:
@@ -54,18 +54,20 @@ def require_unexpired_approval(rollback: Rollback, now: datetime) -> None:
 
 def needs_resume_approval(rollback: Rollback, now: datetime, *, by: Person) -> bool:
     """Return True if resuming needs approval from someone other than `by`. False if no one else is eligible."""
-    approval_request, paused_at = rollback.question, rollback.paused_at
-    if paused_at is None or not _is_paused(rollback) or not approval_request.seats.exists():
+    approval_request, paused_at = rollback.approval_request, rollback.paused_at
+    if paused_at is None or not _is_paused(rollback) or not approval_request.slots.exists():
         return False
-    if now - paused_at <= approval_request.expires_at - approval_request.asked_at or not _has_made_changes(rollback):
+    if now - paused_at <= approval_request.expires_at - approval_request.requested_at or not _has_made_changes(
+        rollback
+    ):
         return False
-    eligible_holdings = RoleHolding.objects.filter(
+    eligible_holdings = RoleAssignment.objects.filter(
         role__slug__in=_get_approver_roles(rollback), organisation_id=rollback.organisation_id
     )
     return eligible_holdings.filter(person__active=True, person__user__is_active=True).exclude(person=by).exists()
 
 
-def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> Question:
+def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> ApprovalRequest:
     """Request approval to resume from one person eligible to approve the start, other than `by`.
 
     Returns the existing request if one is open.
@@ -77,7 +79,7 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> Q
         RESUME_RULE_NAME, {"any_of": _get_approver_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
     )
     policy_decision = lock_and_evaluate(
-        rollback, RESUME_KIND, default_rule=default_rule, permission_code=rollback.question.right
+        rollback, RESUME_KIND, default_rule=default_rule, permission_code=rollback.approval_request.required_permission
     )
     return lifecycle.request_approval(
         organisation=rollback.organisation,
@@ -99,11 +101,11 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> Q
     )
 
 
-def get_open_resume_requests(rollback: Rollback) -> QuerySet[Question]:
+def get_open_resume_requests(rollback: Rollback) -> QuerySet[ApprovalRequest]:
     return step_requests.get_open_requests(rollback.steps.values_list("pk", flat=True)).filter(kind=RESUME_KIND)
 
 
-def get_approval_facts(approval_request: Question) -> list[Fact]:
+def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to the approver."""
     return [
         Fact("Reason", approval_request.rule_reason),
@@ -127,7 +129,10 @@ def _has_made_changes(rollback: Rollback) -> bool:
 def _get_approver_roles(rollback: Rollback) -> list[str]:
     """Return the slugs of the roles that may approve starting this run."""
     return sorted(
-        role.slug for role in list_roles_with_permission(rollback.organisation_id, rollback.question.right, rollback)
+        role.slug
+        for role in list_roles_with_permission(
+            rollback.organisation_id, rollback.approval_request.required_permission, rollback
+        )
     )
 
 

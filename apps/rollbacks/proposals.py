@@ -16,7 +16,7 @@ from django.urls import reverse
 from apps.accounts import form_posts
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.deployments.models import Deployment, Environment
@@ -176,7 +176,7 @@ def propose(
         requester=requester,
         plan=stored_plan,
         plan_hash=stored_plan.hash,
-        question=approval_request,
+        approval_request=approval_request,
         state=RollbackState.QUEUED if auto_start else RollbackState.AWAITING_APPROVAL,
         proposed_at=now,
         approved_at=now if auto_start else None,
@@ -230,12 +230,12 @@ def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) 
     require_current_decision(draft.policy_decision, requester.organisation)
     _require_can_replan(rollback, requester)
     title = _build_title(proposal_input, draft)
-    lifecycle.void(rollback.question, by=requester, reason="the plan was updated")
+    lifecycle.void(rollback.approval_request, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
-    rollback.question = _request_approval(proposal_input, draft, stored_plan, title, wait_for_start=True)
+    rollback.approval_request = _request_approval(proposal_input, draft, stored_plan, title, wait_for_start=True)
     rollback.plan, rollback.plan_hash = stored_plan, stored_plan.hash
     rollback.previous, rollback.inputs = proposal_input.previous, dict(proposal_input.inputs)
-    rollback.save(update_fields=["plan", "plan_hash", "question", "previous", "inputs"])
+    rollback.save(update_fields=["plan", "plan_hash", "approval_request", "previous", "inputs"])
     rollback.steps.all().delete()
     _create_steps(rollback, draft)
     record_event(
@@ -332,7 +332,7 @@ def _request_approval(
     *,
     wait_for_start: bool,
     causes: Mapping[str, str] | None = None,
-) -> Question:
+) -> ApprovalRequest:
     return lifecycle.request_approval(
         organisation=proposal_input.requester.organisation,
         kind=START_APPROVAL_KIND,
@@ -365,8 +365,8 @@ def _create_steps(rollback: Rollback, draft: PlanDraft) -> None:
             provider=spec.get("provider", ""),
             action=spec.get("action", ""),
             on_failure=spec["on_failure"],
-            usual_seconds=spec["usual_seconds"],
-            gives_up_seconds=spec["gives_up_seconds"],
+            typical_seconds=spec["usual_seconds"],
+            timeout_seconds=spec["gives_up_seconds"],
             max_attempts=spec.get("max_attempts", 1),
         )
         for spec in draft.steps

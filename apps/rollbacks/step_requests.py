@@ -11,7 +11,7 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
@@ -25,13 +25,13 @@ FINAL_STEP_STATES = frozenset(state for state, next_states in STEP_TRANSITIONS.i
 ENDING_RUN_STATES = FINAL_STATES | {RollbackState.CANCELLING}
 
 
-def get_open_requests(step_ids: Iterable[Any]) -> QuerySet[Question]:
+def get_open_requests(step_ids: Iterable[Any]) -> QuerySet[ApprovalRequest]:
     """Return the open approval requests for these steps."""
-    open_requests = Question.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open", subject_kind="step")
+    open_requests = ApprovalRequest.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open", subject_kind="step")
     return open_requests.filter(subject_id__in=[str(pk) for pk in step_ids]).order_by("pk")
 
 
-def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[Question]:
+def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[ApprovalRequest]:
     """Lock and return the open approval requests of a run, or of one of its steps.
 
     Call this before locking the rollback. Voting locks the request first, so the opposite order could deadlock.
@@ -42,7 +42,7 @@ def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[
     return list(get_open_requests(steps.values_list("pk", flat=True)).select_for_update())
 
 
-def withdraw(approval_requests: Iterable[Question], *, by: Person | System, reason: str) -> None:
+def withdraw(approval_requests: Iterable[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void the approval requests and their votes."""
     for approval_request in approval_requests:
         lifecycle.void(approval_request, by=by, reason=reason)
@@ -50,7 +50,9 @@ def withdraw(approval_requests: Iterable[Question], *, by: Person | System, reas
 
 def withdraw_obsolete() -> int:
     """Withdraw open requests whose step is final or whose run has ended. Idempotent; returns the step count."""
-    open_requests = Question.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open").values_list("pk", "subject_id")
+    open_requests = ApprovalRequest.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open").values_list(
+        "pk", "subject_id"
+    )
     request_ids_by_step = {subject_id: pk for pk, subject_id in open_requests}
     steps = Step.objects.filter(pk__in=request_ids_by_step).select_related("rollback")
     reasons = {step: _get_withdrawal_reason(step) for step in steps}

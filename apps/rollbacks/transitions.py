@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from apps.rollbacks.models import Attempt, Rollback, Stage, Step
+from apps.rollbacks.models import Attempt, FollowUpStage, Rollback, Step
 from apps.rollbacks.states import (
     ATTEMPT_TRANSITIONS,
     FINAL_STATES,
@@ -16,7 +16,16 @@ from apps.timeline.audit.batch import update
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ApplicationError
 
-STEP_TRANSITION_FIELDS = ("state", "message", "started_at", "applied_at", "finished_at", "lamps", "proof", "baseline")
+STEP_TRANSITION_FIELDS = (
+    "state",
+    "message",
+    "started_at",
+    "applied_at",
+    "finished_at",
+    "indicators",
+    "proof",
+    "baseline",
+)
 ATTEMPT_TRANSITION_FIELDS = (
     "state", "message", "finished_at", "sent_at", "status", "retryable", "needs_operator", "retry_at", "evidence",
 )  # fmt: skip
@@ -53,12 +62,12 @@ def transition_step(step: Step, state: str, *, message: str = "") -> None:
     update(step, STEP_TRANSITION_FIELDS)
 
 
-def transition_stage(stage: Stage, state: str, *, message: str = "", wake_at: datetime | None = None) -> None:
+def transition_stage(stage: FollowUpStage, state: str, *, message: str = "", wake_at: datetime | None = None) -> None:
     """Move a follow-up stage to `state` and schedule its next poll. Without `wake_at`, the stage is finished."""
     assert state in STAGE_TRANSITIONS[stage.state], f"{stage.state} → {state}"
     stage.state, stage.message, stage.wake_at = state, message, wake_at
     stage.finished_at = None if wake_at else database_now()
-    stage.save(update_fields=["state", "message", "wake_at", "finished_at", "seen"])
+    stage.save(update_fields=["state", "message", "wake_at", "finished_at", "results"])
 
 
 def transition_attempt(attempt: Attempt, state: str, *, message: str) -> None:

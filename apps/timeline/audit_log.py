@@ -76,7 +76,7 @@ def record_event(
         visibility=visibility or event_kind.visibility,
         actor_id=by.pk,
         actor_name=_sanitise_text(by.name or "")[:200],
-        subject_kind=subject._meta.model_name or "",
+        subject_kind=get_subject_kind(subject),
         subject_id=str(subject.pk),
         incident_id=_get_pk(incident),
         revises=revises,
@@ -85,6 +85,14 @@ def record_event(
     batch.insert(event, last=True)
     _send_signal_on_commit(event)
     return event
+
+
+def get_subject_kind(subject: models.Model | type[models.Model]) -> str:
+    """Return the name under which events and approval requests refer to this model.
+
+    It is the table name without the app label, which stays the same when the model class is renamed.
+    """
+    return subject._meta.db_table.removeprefix(f"{subject._meta.app_label}_")
 
 
 def _get_organisation_id(subject: models.Model) -> UUID:

@@ -1,4 +1,4 @@
-"""Helpers that create many tables quickly in one migration.
+"""Migration operations that handle many models at once.
 
 For each `CreateModel`, Django re-renders every model related to the new one. All of ours are related through their
 organisation, so migrating an empty database took almost a minute.
@@ -57,3 +57,34 @@ class MakeTables(Operation):
 
     def describe(self) -> str:
         return f"Create {len(self.tables)} tables"
+
+
+class UpdateModelState(Operation):
+    """Apply operations that change only Django's model state, such as renames that keep their tables and columns.
+
+    Like `SeparateDatabaseAndState` without database operations, but the models are rendered once, not per operation.
+    """
+
+    reversible = True
+    reduces_to_sql = True
+
+    def __init__(self, *operations: Operation) -> None:
+        self.operations = operations
+
+    def state_forwards(self, app_label: str, state: Any) -> None:
+        state.__dict__.pop("apps", None)
+        for operation in self.operations:
+            operation.state_forwards(app_label, state)
+
+    def database_forwards(
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+    ) -> None:
+        """Do nothing: the schema is unchanged."""
+
+    def database_backwards(
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
+    ) -> None:
+        """Do nothing: the schema is unchanged."""
+
+    def describe(self) -> str:
+        return "Update the model state without changing the schema"

@@ -67,7 +67,7 @@ class Event(FrequentRow):
         return self.text
 
 
-class Head(models.Model):
+class ChainHead(models.Model):
     """The head of an organisation's hash chain. Locked briefly at the end of each transaction that records events."""
 
     organisation = models.OneToOneField(
@@ -75,6 +75,9 @@ class Head(models.Model):
     )
     seq = models.BigIntegerField(default=0)
     hash = models.BinaryField(default=bytes)
+
+    class Meta:
+        db_table = "timeline_head"
 
     def __str__(self) -> str:
         return f"{self.organisation_id} #{self.seq}"

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from apps.accounts import lifecycle
 from apps.accounts.access import tokens as giving_tokens
-from apps.accounts.models import IdempotentAnswer, Organisation, Person, Role, Token
+from apps.accounts.models import IdempotentResponse, Organisation, Person, Role, Token
 from apps.accounts.rest_api import tokens
 from apps.accounts.standard_roles import STANDARD_ROLES
 from apps.timeline.audit_log import SYSTEM
@@ -283,10 +283,10 @@ def test_idempotency_key_reuse_with_different_body_is_rejected(ada: Person) -> N
 def test_in_flight_key_returns_409_and_abandoned_key_is_reclaimed(ada: Person) -> None:
     client = make_api_client(ada)
     post(client, NEW_PERSON, **{"Idempotency-Key": "k1"})
-    row = IdempotentAnswer.objects.get()
-    IdempotentAnswer.objects.update(status=None, body="")
+    row = IdempotentResponse.objects.get()
+    IdempotentResponse.objects.update(status=None, body="")
     assert_problem(post(client, NEW_PERSON, **{"Idempotency-Key": "k1"}), 409, "in_flight")
-    IdempotentAnswer.objects.filter(pk=row.pk).update(created_at=timezone.now() - timedelta(minutes=5))
+    IdempotentResponse.objects.filter(pk=row.pk).update(created_at=timezone.now() - timedelta(minutes=5))
     problem = assert_problem(post(client, NEW_PERSON, **{"Idempotency-Key": "k1"}), 422, "invalid")
     assert "already here" in problem["detail"]
 

@@ -149,7 +149,10 @@ def test_pickers_exclude_hidden_objects(
     role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
-        organisation=team, role=role, rights=sorted(permission_codes.SCOPED_PERMISSIONS), service=shops[3].service
+        organisation=team,
+        role=role,
+        permission_codes=sorted(permission_codes.SCOPED_PERMISSIONS),
+        service=shops[3].service,
     )
     grants.sync_permissions([role])
     nell = PersonFactory(organisation=team, roles=["crew"])

@@ -15,7 +15,7 @@ from django.db import connection
 from django.test import Client
 
 from apps.accounts import lifecycle
-from apps.accounts.models import Organisation, Person, Role, RoleHolding
+from apps.accounts.models import Organisation, Person, Role, RoleAssignment
 from apps.accounts.sign_in.first_administrator import create_link
 from apps.timeline.exceptions import ApplicationError
 from tests.accounts.conftest import make_api_client
@@ -95,4 +95,4 @@ def test_two_admins_cannot_concurrently_demote_each_other(ada: Person) -> None:
         return action
 
     assert sorted(run_concurrently(take(bea, ada), take(ada, bea))) == ["refused", "taken"]
-    assert RoleHolding.objects.filter(role=admin).count() == 1
+    assert RoleAssignment.objects.filter(role=admin).count() == 1

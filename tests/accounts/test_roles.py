@@ -10,7 +10,7 @@ import pytest
 from django.db import connection
 
 from apps.accounts import grants, lifecycle, permission_codes
-from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding, Substitute
+from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignment, Substitute
 from apps.accounts.permissions import may
 from apps.accounts.roles import changes
 from apps.accounts.roles.holders import list_holders
@@ -60,8 +60,8 @@ def test_role_changes_update_holder_permissions(ada: Person, sam: Person, team: 
 
 
 def test_migration_preserves_database_query_permission(team: Organisation) -> None:
-    Role.objects.filter(organisation=team, slug="on-call-engineer").update(rights=["operate", "see"])
-    Role.objects.filter(organisation=team, slug="founder").update(rights=["approve", "see"])
+    Role.objects.filter(organisation=team, slug="on-call-engineer").update(permission_codes=["operate", "see"])
+    Role.objects.filter(organisation=team, slug="founder").update(permission_codes=["approve", "see"])
     grants.sync_permissions(Role.objects.filter(organisation=team))
     engineer, founder = (PersonFactory(organisation=team, roles=[role]) for role in ("on-call-engineer", "founder"))
     assert not may(reload_person(engineer), permission_codes.QUERY_DATABASES)
@@ -138,7 +138,7 @@ def test_self_escalation_is_denied_when_another_admin_exists(
     ada: Person, bea: Person, team: Organisation, production: Any
 ) -> None:
     admin, founder = get_role(team, "admin"), get_role(team, "founder")
-    escalated_permissions = [*admin.rights, permission_codes.APPROVE]
+    escalated_permissions = [*admin.permission_codes, permission_codes.APPROVE]
     for action in (
         lambda: lifecycle.assign_role(ada, founder, by=ada),
         lambda: changes.change_role(admin, name=admin.name, duties="", rights=escalated_permissions, by=ada),
@@ -160,7 +160,7 @@ def test_sole_admin_can_assign_own_roles(ada: Person, team: Organisation) -> Non
 
 def test_admin_can_self_assign_role_that_adds_no_permissions(ada: Person, bea: Person, team: Organisation) -> None:
     lifecycle.assign_role(ada, get_role(team, "auditor"), by=ada)
-    assert RoleHolding.objects.filter(person=ada).count() == 2
+    assert RoleAssignment.objects.filter(person=ada).count() == 2
 
 
 def test_substitutes_are_ordered_and_must_be_active(ada: Person, rae: Person, sam: Person, team: Organisation) -> None:
@@ -227,9 +227,9 @@ def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Perso
     Rule.objects.create(
         organisation=team,
         name="Payments",
-        demand={"all_of": ["security-specialist"]},
-        ladder=[],
-        told_after=["auditor"],
+        required_approvers={"all_of": ["security-specialist"]},
+        escalation_policy=[],
+        acknowledgement_roles=["auditor"],
     )
     gaps = {role.slug: gap for role, gap in build_overview(rae)["gaps"]}
     assert gaps["security-specialist"] == "Nobody holds it, and the rule “Payments” needs it."
@@ -237,7 +237,7 @@ def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Perso
 
 
 def test_the_page_shows_who_holds_what_and_the_gaps(ada: Person, rae: Person, team: Organisation) -> None:
-    Rule.objects.create(organisation=team, name="Payments", demand={"all_of": ["security-specialist"]})
+    Rule.objects.create(organisation=team, name="Payments", required_approvers={"all_of": ["security-specialist"]})
     changes.set_substitutes(get_role(team, "reliability-partner"), [ada], by=SYSTEM)
     page = sign_in(rae).get("/people/").content.decode()
     assert 'data-tone="broken" aria-labelledby="gaps"' in page
@@ -259,8 +259,8 @@ def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, pr
     )
     browser.post("/people/roles/shop-crew/substitutes/", {"person_0": str(rae.pk)})
     role = get_role(team, "shop-crew")
-    assert (role.name, role.duties, role.rights) == ("Crew", "Acts.", ["see", "tick"])
-    assert role.grants.get().rights == ["operate"]
+    assert (role.name, role.duties, role.permission_codes) == ("Crew", "Acts.", ["see", "tick"])
+    assert role.grants.get().permission_codes == ["operate"]
     assert [substitute.person for substitute in role.substitutes.all()] == [rae]
     page = compact_html(browser.get("/people/roles/shop-crew/"))
     assert "May besides, in all of Shop" in page

@@ -10,7 +10,7 @@ from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role
 from apps.accounts.permissions import list_roles_with_permission, may, may_in_any_scope
 from apps.accounts.visibility import can_see, get_visibility
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory, RoleFactory
@@ -54,7 +54,7 @@ def cleo(team: Organisation, crew: Role) -> Person:
 
 def grant(role: Role, *permissions: str, **scope: Any) -> None:
     """Grant a role permissions in a scope."""
-    Grant.objects.create(organisation=role.organisation, role=role, rights=list(permissions), **scope)
+    Grant.objects.create(organisation=role.organisation, role=role, permission_codes=list(permissions), **scope)
     grants.sync_permissions([role])
 
 
@@ -102,12 +102,12 @@ def test_environment_grant_applies_only_to_that_environment(
 ) -> None:
     grant(crew, permission_codes.OPERATE, environment=production)
     cleo = reload_person(cleo)
-    approval_request = Question(organisation=shop.organisation, service=shop, environment=production)
+    approval_request = ApprovalRequest(organisation=shop.organisation, service=shop, environment=production)
     assert may(cleo, permission_codes.OPERATE, production)
     assert may(cleo, permission_codes.OPERATE, approval_request)
     assert not may(cleo, permission_codes.OPERATE, staging)
     assert not may(cleo, permission_codes.OPERATE, shop)
-    assert not may(cleo, permission_codes.OPERATE, Question(organisation=shop.organisation))
+    assert not may(cleo, permission_codes.OPERATE, ApprovalRequest(organisation=shop.organisation))
 
 
 def test_organisation_permission_cannot_be_scoped(
@@ -141,7 +141,7 @@ def test_permission_checks_use_constant_queries(
         permission_codes.SEE_INTERNAL,
     ]  # internal users get names in denials
     for environment in environments[:25]:
-        Grant.objects.create(organisation=team, role=crew, rights=permissions, environment=environment)
+        Grant.objects.create(organisation=team, role=crew, permission_codes=permissions, environment=environment)
     grants.sync_permissions([crew])
     targets = [*environments, *(build_incident(environment) for environment in environments)]
     cleo = reload_person(cleo)

@@ -19,7 +19,7 @@ from django.test import Client
 from playwright.sync_api import expect
 
 from apps.accounts import lifecycle
-from apps.accounts.models import GroupMapping, Person, Role, RoleHolding
+from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.accounts.roles import directory_groups
@@ -259,7 +259,7 @@ def map_group(ada: Person, group: str, slug: str) -> None:
 
 
 def get_role_slugs(person: Person) -> set[str]:
-    return set(RoleHolding.objects.filter(person=person).values_list("role__slug", flat=True))
+    return set(RoleAssignment.objects.filter(person=person).values_list("role__slug", flat=True))
 
 
 def test_sign_in_syncs_group_roles_and_keeps_manual_roles(ada: Person, rae: Person, oidc_provider: Provider) -> None:

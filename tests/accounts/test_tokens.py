@@ -10,7 +10,7 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 
-from apps.accounts.models import GroupMapping, IdempotentAnswer, Organisation, Person, Role, RoleHolding, Token
+from apps.accounts.models import GroupMapping, IdempotentResponse, Organisation, Person, Role, RoleAssignment, Token
 from apps.accounts.rest_api.tokens import generate_secret
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
@@ -63,7 +63,7 @@ def test_idempotent_replay_creates_no_token_and_omits_secret(ada: Person) -> Non
     replayed = post(client, SERVICE, **{"Idempotency-Key": "k"}).json()
     assert (replayed["id"], replayed["secret"]) == (first["id"], None)
     assert Token.objects.count() == token_count + 1
-    assert first["secret"] not in IdempotentAnswer.objects.get().body
+    assert first["secret"] not in IdempotentResponse.objects.get().body
     assert first["secret"] not in str(Event.objects.values_list("text", "details"))
 
 
@@ -200,4 +200,4 @@ def test_foreign_group_mapping_returns_404(ada: Person, mallory: Person) -> None
 def test_group_mappings_require_admin(rae: Person, team: Organisation) -> None:
     assert make_api_client(rae).get(MAPPINGS).status_code == 403
     assert post(make_api_client(rae), {"group": "g", "role": "admin"}, MAPPINGS).status_code == 403
-    assert RoleHolding.objects.filter(person=rae, role__slug="admin").count() == 0
+    assert RoleAssignment.objects.filter(person=rae, role__slug="admin").count() == 0

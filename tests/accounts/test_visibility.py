@@ -25,12 +25,12 @@ from apps.accounts.visibility import (
     get_visibility,
     parse_visibility_key,
 )
-from apps.approvals.models import BreakGlass, Debt, Rule
+from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
 from apps.communications.status_page import shared_links
 from apps.communications.updates.lifecycle import post_update
 from apps.deployments import lifecycle
-from apps.deployments.models import Occupancy, ReleaseWindow
+from apps.deployments.models import ReleaseWindow, Reservation
 from apps.detection.models import AlertRule, Watch
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
@@ -151,7 +151,7 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
         "deployment": scenario.bad,
         "incident": scenario.incident,
         "rollback": rollback,
-        "question": rollback.question,
+        "question": rollback.approval_request,
         "freeze": freeze,
         "item": checklist.items.get(),
         "note": note,
@@ -171,7 +171,7 @@ def create_schedule_rows(stage: Scenario) -> dict[str, Any]:
     now = timezone.now()
     soon = now + timedelta(hours=1)
     return {
-        "occupancy": Occupancy.objects.create(
+        "occupancy": Reservation.objects.create(
             **common_fields, person=stage.ava, reason="For the portal alone", until=soon
         ),
         "window": ReleaseWindow.objects.create(
@@ -187,7 +187,12 @@ def create_monitoring_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
     playbook, marker = rollback.revision.playbook, "For the portal alone"
     rows = {
         "watch": Watch.objects.create(
-            **common_fields, playbook=playbook, severity="P1", person=stage.rae, look_at=timezone.now(), problem=marker
+            **common_fields,
+            playbook=playbook,
+            severity="P1",
+            person=stage.rae,
+            next_check_at=timezone.now(),
+            problem=marker,
         ),
         "alert_rule": AlertRule.objects.create(**common_fields, severity="P1", labels={"a": marker}),
         "drill": Drill.objects.create(
@@ -202,12 +207,14 @@ def create_approval_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
     """Create an approval rule, a pending acknowledgement and a break-glass session."""
     common_fields = {"organisation": stage.organisation}
     Organisation.objects.filter(pk=stage.organisation.pk).update(break_glass_allowed=True)
-    now, environment, approval_request = rollback.proposed_at, stage.environment, rollback.question
+    now, environment, approval_request = rollback.proposed_at, stage.environment, rollback.approval_request
     marker = "For the portal alone"
     rows = {
-        "rule": Rule.objects.create(**common_fields, name=marker, environment=environment, demand={"all_of": ["cto"]}),
-        "debt": Debt.objects.create(
-            **common_fields, question=approval_request, person=stage.ava, because=marker, due_at=now
+        "rule": Rule.objects.create(
+            **common_fields, name=marker, environment=environment, required_approvers={"all_of": ["cto"]}
+        ),
+        "debt": PendingAcknowledgement.objects.create(
+            **common_fields, approval_request=approval_request, person=stage.ava, reason=marker, due_at=now
         ),
         "glass": BreakGlass.objects.create(
             **common_fields, person=stage.ava, environment=environment, reason=marker, opened_at=now, ends_at=now
@@ -227,13 +234,15 @@ def create_shop_only_person(
     stage: Scenario, shop: Any, global_permissions: set[str], slug: str = "shop-crew"
 ) -> Person:
     """Create a person who sees only the shop and has the given global permissions."""
-    role = RoleFactory(organisation=stage.organisation, slug=slug, name=slug, rights=sorted(global_permissions))
+    role = RoleFactory(
+        organisation=stage.organisation, slug=slug, name=slug, permission_codes=sorted(global_permissions)
+    )
     role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
         organisation=stage.organisation,
         role=role,
-        rights=sorted(permission_codes.SCOPED_PERMISSIONS),
+        permission_codes=sorted(permission_codes.SCOPED_PERMISSIONS),
         service=shop.service,
     )
     grants.sync_permissions([role])
@@ -416,7 +425,7 @@ def test_a_stream_ends_when_its_reader_no_longer_sees_the_service(scenario: Scen
     )
     assert follows()
     assert not forbidden()
-    Grant.objects.filter(role__holdings__person=nell).delete()
+    Grant.objects.filter(role__assignments__person=nell).delete()
     grants.sync_permissions(nell.roles.all())
     assert not follows()
 

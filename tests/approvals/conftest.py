@@ -10,7 +10,7 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -31,7 +31,7 @@ class Team:
     cleo: Person
     ada: Person
 
-    def request_approval(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> Question:
+    def request_approval(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> ApprovalRequest:
         """Create an approval request as Rae."""
         defaults = {
             "organisation": self.organisation,

@@ -9,7 +9,7 @@ from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events
-from apps.approvals.models import Debt
+from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import acknowledgements, expiry
 from apps.incidents import lifecycle
 from apps.timeline.audit_log import record_event
@@ -21,30 +21,32 @@ from tests.html import compact_html
 
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
-    (acknowledgement,) = team.request_approval({}, told_after=["founder"]).debts.all()
-    changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"because": "x"}]
+    (acknowledgement,) = team.request_approval({}, told_after=["founder"]).pending_acknowledgements.all()
+    changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"reason": "x"}]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-            Debt.objects.filter(pk=acknowledgement.pk).update(**change)
+            PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(**change)
         assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG011"
     with pytest.raises(DatabaseError), transaction.atomic():
         acknowledgement.delete()
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Debt.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
+        PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG012"
     with transaction.atomic():
-        record_event(events.ACKNOWLEDGEMENT_REQUIRED, acknowledgement.question, by=team.ava, names="x", title="x")
-        Debt.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
+        record_event(
+            events.ACKNOWLEDGEMENT_REQUIRED, acknowledgement.approval_request, by=team.ava, names="x", title="x"
+        )
+        PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
     with pytest.raises(DatabaseError), transaction.atomic():
-        Debt.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=None)
+        PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=None)
 
 
-def create_acknowledgements(team: Any, **overrides: Any) -> list[Debt]:
+def create_acknowledgements(team: Any, **overrides: Any) -> list[PendingAcknowledgement]:
     """Create an auto-granted request that the founder and client success lead must acknowledge."""
     return list(
-        team.request_approval({}, told_after=["founder", "client-success-lead"], **overrides).debts.order_by(
-            "person__name"
-        )
+        team.request_approval(
+            {}, told_after=["founder", "client-success-lead"], **overrides
+        ).pending_acknowledgements.order_by("person__name")
     )
 
 
@@ -57,7 +59,7 @@ def test_acknowledging_is_owner_only_and_idempotent(team: Any) -> None:
     assert acknowledgements.acknowledge(ava_ack, by=team.ava).acknowledged_at == acknowledged_at
     assert not acknowledgements.get_pending_for_person(team.ava).exists()
     assert acknowledgements.get_pending_for_person(team.cleo).get() == cleo_ack
-    audit_events = Event.objects.filter(kind=events.ACKNOWLEDGED.name, subject_id=str(ava_ack.question_id))
+    audit_events = Event.objects.filter(kind=events.ACKNOWLEDGED.name, subject_id=str(ava_ack.approval_request_id))
     assert [event.actor_name for event in audit_events] == ["Ava"]
 
 

@@ -13,7 +13,7 @@ from django.db import DatabaseError, IntegrityError, transaction
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
 from apps.approvals.break_glass import bypass, lifecycle
-from apps.approvals.models import BreakGlass, Question
+from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -101,7 +101,7 @@ def test_database_requires_independent_review_before_reuse(enabled_team: Any) ->
     insert_break_glass(enabled_team)
 
 
-def start_with_break_glass(team: Any, approval_request: Question, **overrides: Any) -> BreakGlass:
+def start_with_break_glass(team: Any, approval_request: ApprovalRequest, **overrides: Any) -> BreakGlass:
     """Start without approval as Rae, the requester."""
     fields = {
         "by": team.rae,
@@ -131,8 +131,8 @@ def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) 
     break_glass = start_with_break_glass(enabled_team, approval_request)
     approval_request.refresh_from_db()
     assert (approval_request.state, approval_request.break_glass) == ("granted", break_glass)
-    (acknowledgement,) = approval_request.debts.all()
-    assert (acknowledgement.person, acknowledgement.role, acknowledgement.because) == (
+    (acknowledgement,) = approval_request.pending_acknowledgements.all()
+    assert (acknowledgement.person, acknowledgement.role, acknowledgement.reason) == (
         enabled_team.ava,
         "founder",
         "Rae acted alone: All are on a plane",
@@ -242,7 +242,7 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
         "not its person": enabled_team.request_approval(requester=enabled_team.ada),
     }
     for approval_request in requests_by_case.values():
-        Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
+        ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
     assert {name: try_consume_votes(approval_request) for name, approval_request in requests_by_case.items()} == {
         name: "RG018" if name else "" for name in requests_by_case
     }
@@ -256,13 +256,13 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
 
 def test_break_glass_link_cannot_be_cleared_or_set_after_decision(enabled_team: Any) -> None:
     break_glass, approval_request = insert_break_glass(enabled_team), enabled_team.request_approval()
-    Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
+    ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Question.objects.filter(pk=approval_request.pk).update(break_glass=None)
+        ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=None)
     assert get_sqlstate(exc_info) == "RG011"
     decided = enabled_team.request_approval({})
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Question.objects.filter(pk=decided.pk).update(break_glass=break_glass)
+        ApprovalRequest.objects.filter(pk=decided.pk).update(break_glass=break_glass)
     assert get_sqlstate(exc_info) == "RG011"
 
 
@@ -278,7 +278,7 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
     scenario.rae.organisation.refresh_from_db()
     rollback = scenario.propose()
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     fields = {
         "content_hash": approval_request.content_hash,
         "accepts": approval_request.losses,
@@ -290,7 +290,10 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Started without approval, by break-glass" in page
     assert "Must acknowledge" in page
-    assert {acknowledgement.person for acknowledgement in approval_request.debts.all()} == {scenario.ava, scenario.cleo}
+    assert {acknowledgement.person for acknowledgement in approval_request.pending_acknowledgements.all()} == {
+        scenario.ava,
+        scenario.cleo,
+    }
 
 
 def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: Any, kind: str) -> None:
@@ -351,7 +354,9 @@ def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) 
             assert (bool(start_outcome), bool(vote_outcome)) in {(True, False), (False, True)}
             assert approval_request.state == "granted"
             assert (
-                (approval_request.break_glass_id is not None) == bool(start_outcome) == approval_request.debts.exists()
+                (approval_request.break_glass_id is not None)
+                == bool(start_outcome)
+                == approval_request.pending_acknowledgements.exists()
             )
             assert approval_request.votes.filter(consumed_at=None).count() == 0
             win_counts["alone" if start_outcome else "voted"] += 1

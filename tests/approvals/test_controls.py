@@ -17,7 +17,7 @@ from apps.accounts.models import GroupMapping, Organisation, Person, Role
 from apps.accounts.roles import changes, directory_groups
 from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import BreakGlass, Question, Rule
+from apps.approvals.models import ApprovalRequest, BreakGlass, Rule
 from apps.approvals.requests.lifecycle import request_approval, vote
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.deployments.models import Service
@@ -48,7 +48,7 @@ def carl(team: Any) -> Person:
 
 
 def approve_control_change(team: Organisation, person: Person) -> None:
-    approval_request = Question.objects.get(organisation=team, kind="control.change", state="open")
+    approval_request = ApprovalRequest.objects.get(organisation=team, kind="control.change", state="open")
     vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
 
 
@@ -63,12 +63,14 @@ def get_or_create_helper(team: Organisation) -> Person:
 
 
 def helper_can_approve(team: Organisation) -> bool:
-    return Person.objects.filter(organisation=team, name="Helper", roles__rights__contains=["approve"]).exists()
+    return Person.objects.filter(
+        organisation=team, name="Helper", roles__permission_codes__contains=["approve"]
+    ).exists()
 
 
 def get_or_create_rule(team: Organisation) -> Rule:
     return Rule.objects.filter(organisation=team, name="Two").first() or Rule.objects.create(
-        organisation=team, name="Two", kinds=["rollback.start"], demand={"all_of": ["cto", "founder"]}
+        organisation=team, name="Two", kinds=["rollback.start"], required_approvers={"all_of": ["cto", "founder"]}
     )
 
 
@@ -125,10 +127,10 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
     ),
     "the second factor": (
         lambda team, ada: (
-            Organisation.objects.filter(pk=team.pk).update(second_factor_since=database_now())
+            Organisation.objects.filter(pk=team.pk).update(mfa_required_since=database_now())
             and set_required(team, False, by=ada)
         ),
-        lambda team: Organisation.objects.get(pk=team.pk).second_factor_since is None,
+        lambda team: Organisation.objects.get(pk=team.pk).mfa_required_since is None,
     ),
     "break-glass": (
         lambda team, ada: break_glass.set_enabled(team, by=ada, allowed=True),
@@ -145,7 +147,7 @@ def test_loosening_control_requires_second_approver(team: Any, ada: Any, carl: A
     assert not is_done(team)
     with suppress(InvalidInputError):  # a person is added once
         apply_change(team, ada)  # a repeat creates no second request
-    approval_request = Question.objects.get(organisation=team, kind="control.change", state="open")
+    approval_request = ApprovalRequest.objects.get(organisation=team, kind="control.change", state="open")
     with pytest.raises(ForbiddenError):
         vote(approval_request, by=ada, decision="approve", content_hash=approval_request.content_hash)
     approve_control_change(team, carl)
@@ -176,12 +178,14 @@ def test_tightening_control_needs_no_approval(team: Any, ada: Any, carl: Any) ->
     assert rule_lifecycle.create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
     stricter = {**TWO_APPROVER_RULE, "all_of": ["cto", "founder", "engineering-lead"]}
     assert (
-        rule_lifecycle.change_rule(get_or_create_rule(team), by=ada, rule_input=stricter).demand["all_of"][2]
+        rule_lifecycle.change_rule(get_or_create_rule(team), by=ada, rule_input=stricter).required_approvers["all_of"][
+            2
+        ]
         == "engineering-lead"
     )
     lifecycle.assign_role(get_or_create_helper(team), get_role(team, "auditor"), by=ada)
     break_glass.set_enabled(team, by=ada, allowed=False)
-    assert not Question.objects.exists()
+    assert not ApprovalRequest.objects.exists()
 
 
 def test_deactivating_other_approvers_does_not_bypass_approval(team: Any, ada: Any, carl: Any) -> None:
@@ -228,7 +232,7 @@ def test_api_and_page_show_pending_change(team: Any, ada: Any, carl: Any) -> Non
 
 def test_requester_can_withdraw_control_change(team: Any, ada: Any, carl: Any) -> None:
     break_glass.set_enabled(team, by=ada, allowed=True)
-    approval_request = Question.objects.get(kind="control.change")
+    approval_request = ApprovalRequest.objects.get(kind="control.change")
     page = f"/approvals/{approval_request.pk}/"
     assert "Withdraw the request" not in sign_in(carl).get(page).content.decode()
     browser = sign_in(ada)
@@ -266,7 +270,7 @@ def test_substitute_needs_required_permission(team: Any, ada: Any, carl: Any) ->
         right="approve_restores",
         environment=environment,
     )
-    assert approval_request.seats.get().substitutes == [carl.pk]
+    assert approval_request.slots.get().substitutes == [carl.pk]
     with pytest.raises(ForbiddenError):
         vote(
             approval_request,

@@ -14,7 +14,7 @@ from apps.accounts import grants
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Grant, Person, Role, Substitute, User
 from apps.approvals import events, permissions
-from apps.approvals.models import Question, Seat, Vote
+from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.expiry import process_deadlines
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -25,13 +25,13 @@ from tests.accounts.factories import PersonFactory
 
 @transaction.atomic
 def insert_vote(
-    approval_request: Question, person: Person, slot: Seat, decision: str = "approve", role: str = "x"
+    approval_request: ApprovalRequest, person: Person, slot: ApproverSlot, decision: str = "approve", role: str = "x"
 ) -> Vote:
     """Insert a vote with its audit event, bypassing application checks."""
     vote = Vote.objects.create(
         organisation_id=approval_request.organisation_id,
-        question=approval_request,
-        seat=slot,
+        approval_request=approval_request,
+        slot=slot,
         person=person,
         decision=decision,
         requester_id=approval_request.requester_id,
@@ -44,7 +44,7 @@ def insert_vote(
 
 
 @transaction.atomic
-def try_consume_votes(approval_request: Question) -> str:
+def try_consume_votes(approval_request: ApprovalRequest) -> str:
     """Call `consume_votes` and roll back. Return the SQLSTATE on failure, otherwise ""."""
     try:
         with transaction.atomic(), connection.cursor() as cursor:
@@ -59,10 +59,10 @@ def try_consume_votes(approval_request: Question) -> str:
 
 
 @pytest.fixture
-def fully_voted_request(team: Any) -> Question:
+def fully_voted_request(team: Any) -> ApprovalRequest:
     """An open approval request with both approving votes."""
     approval_request = team.request_approval()
-    for person, slot in zip((team.ava, team.cleo), approval_request.seats.all(), strict=True):
+    for person, slot in zip((team.ava, team.cleo), approval_request.slots.all(), strict=True):
         insert_vote(approval_request, person, slot)
     return approval_request
 
@@ -75,7 +75,7 @@ def revoke_approve_permission(team: Any) -> None:
 
 REVOCATIONS: list[Callable[[Any], Any]] = [
     revoke_approve_permission,
-    lambda team: team.ava.holdings.all().delete(),
+    lambda team: team.ava.role_assignments.all().delete(),
     lambda team: Person.objects.filter(pk=team.ava.pk).update(active=False),
     lambda team: User.objects.filter(people=team.ava).update(is_active=False),
 ]
@@ -83,7 +83,7 @@ REVOCATIONS: list[Callable[[Any], Any]] = [
 
 @pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
 def test_vote_stops_counting_when_voter_loses_eligibility(
-    team: Any, fully_voted_request: Question, revoke: Callable[[Any], Any]
+    team: Any, fully_voted_request: ApprovalRequest, revoke: Callable[[Any], Any]
 ) -> None:
     assert try_consume_votes(fully_voted_request) == ""
     revoke(team)
@@ -134,7 +134,7 @@ def test_deactivation_frees_slot_immediately(team: Any) -> None:
 def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
     approval_request = team.request_approval({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
-    insert_vote(approval_request, sam, approval_request.seats.get())
+    insert_vote(approval_request, sam, approval_request.slots.get())
     assert try_consume_votes(approval_request) == "RG018"
     permission = permissions.may_vote(sam, team.request_approval({"all_of": ["stakeholder"]}), now=database_now())
     assert permission.reason == "Stakeholder may not approve or reject here."
@@ -144,13 +144,13 @@ def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
 def test_vote_requires_permission_named_by_request(team: Any, permission: str) -> None:
     tess = PersonFactory(organisation=team.organisation, name="Tess", roles=["technical-lead"])
     approval_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
-    slot = approval_request.seats.get()
+    slot = approval_request.slots.get()
     assert permissions.find_slot(tess, approval_request) is None
     insert_vote(approval_request, tess, slot)
     assert try_consume_votes(approval_request) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
     other_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
-    insert_vote(other_request, cora, other_request.seats.get())
+    insert_vote(other_request, cora, other_request.slots.get())
     assert try_consume_votes(other_request) == ""
 
 
@@ -161,7 +161,7 @@ def scoped_approver(team: Any) -> Person:
     role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
-        organisation=team.organisation, role=role, environment=team.environment, rights=["approve", "see"]
+        organisation=team.organisation, role=role, environment=team.environment, permission_codes=["approve", "see"]
     )
     grants.sync_permissions([role])
     return PersonFactory(organisation=team.organisation, name="Lou", roles=["local"])
@@ -173,7 +173,7 @@ def test_environment_permission_counts_only_in_that_environment(
 ) -> None:
     scoped_request, unscoped_request = team.request_approval(rule), team.request_approval(rule, environment=None)
     for approval_request in (scoped_request, unscoped_request):
-        insert_vote(approval_request, scoped_approver, approval_request.seats.get())
+        insert_vote(approval_request, scoped_approver, approval_request.slots.get())
     assert (try_consume_votes(scoped_request), try_consume_votes(unscoped_request)) == ("", "RG018")
     assert permissions.find_slot(scoped_approver, team.request_approval(rule))
     assert not permissions.find_slot(scoped_approver, team.request_approval(rule, environment=None))
@@ -185,9 +185,11 @@ def test_environment_permission_counts_only_in_that_environment(
 def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
     approval_request = team.request_approval()
     with transaction.atomic():
-        Seat.objects.create(organisation=team.organisation, question=approval_request, position=3, roles=[])
+        ApproverSlot.objects.create(
+            organisation=team.organisation, approval_request=approval_request, position=3, roles=[]
+        )
     assert permissions.find_slot(team.ada, approval_request)
-    for person, slot in zip((team.ava, team.cleo, team.ada), approval_request.seats.all(), strict=True):
+    for person, slot in zip((team.ava, team.cleo, team.ada), approval_request.slots.all(), strict=True):
         insert_vote(approval_request, person, slot)
     assert try_consume_votes(approval_request) == ""
     Role.objects.get(
@@ -204,17 +206,17 @@ def add_substitute(person: Person, slug: str) -> Substitute:
 def test_substitute_vote_counts_only_after_due_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
     not_due_request = team.request_approval({"all_of": ["founder"]}, due_minutes=5)
-    insert_vote(not_due_request, team.ada, not_due_request.seats.get())
+    insert_vote(not_due_request, team.ada, not_due_request.slots.get())
     assert try_consume_votes(not_due_request) == "RG018"
     overdue_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
-    insert_vote(overdue_request, team.ada, overdue_request.seats.get())
+    insert_vote(overdue_request, team.ada, overdue_request.slots.get())
     assert try_consume_votes(overdue_request) == ""
 
 
 def test_removed_substitute_vote_does_not_count(team: Any) -> None:
     substitute = add_substitute(team.ada, "founder")
     approval_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
-    insert_vote(approval_request, team.ada, approval_request.seats.get())
+    insert_vote(approval_request, team.ada, approval_request.slots.get())
     substitute.delete()
     assert try_consume_votes(approval_request) == "RG018"
 
@@ -228,27 +230,27 @@ def test_early_substitute_is_denied_with_start_time(team: Any) -> None:
     assert not permissions.may_vote(team.ada, approval_request, now=approval_request.due_at - timedelta(milliseconds=1))
     overdue_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
     vote = lifecycle.vote(overdue_request, by=team.ada, decision="approve", content_hash=overdue_request.content_hash)
-    assert (vote.role, overdue_request.seats.get().pk) == ("founder", vote.seat_id)
+    assert (vote.role, overdue_request.slots.get().pk) == ("founder", vote.slot_id)
 
 
 def test_vote_cannot_be_backdated(team: Any) -> None:
     approval_request = team.request_approval()
     before = database_now()
-    vote = insert_vote(approval_request, team.ava, approval_request.seats.first())
+    vote = insert_vote(approval_request, team.ava, approval_request.slots.first())
     vote.refresh_from_db()
     assert vote.cast_at >= before
 
 
-def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: Question) -> None:
+def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: ApprovalRequest) -> None:
     changes: list[Callable[[], Any]] = [
-        lambda: Seat.objects.filter(question=fully_voted_request).update(roles=[]),
-        lambda: Seat.objects.filter(question=fully_voted_request).update(substitutes=[team.ada.pk]),
-        lambda: fully_voted_request.seats.first().delete(),
-        lambda: Vote.objects.filter(question=fully_voted_request).delete(),
-        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(right="see"),
-        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(environment=None),
-        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(rule={}),
-        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(confirm="x"),
+        lambda: ApproverSlot.objects.filter(approval_request=fully_voted_request).update(roles=[]),
+        lambda: ApproverSlot.objects.filter(approval_request=fully_voted_request).update(substitutes=[team.ada.pk]),
+        lambda: fully_voted_request.slots.first().delete(),
+        lambda: Vote.objects.filter(approval_request=fully_voted_request).delete(),
+        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(required_permission="see"),
+        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(environment=None),
+        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(rule={}),
+        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(confirm="x"),
     ]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
@@ -258,7 +260,7 @@ def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: Q
 
 def test_person_cannot_vote_twice_or_on_own_request(team: Any) -> None:
     approval_request = team.request_approval()
-    first_slot, second_slot = approval_request.seats.all()
+    first_slot, second_slot = approval_request.slots.all()
     insert_vote(approval_request, team.ava, first_slot)
     with pytest.raises(IntegrityError), transaction.atomic():
         insert_vote(approval_request, team.ava, second_slot)
@@ -280,8 +282,8 @@ def test_vote_without_audit_event_is_rejected(team: Any) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Vote.objects.create(
             organisation_id=approval_request.organisation_id,
-            question=approval_request,
-            seat=approval_request.seats.first(),
+            approval_request=approval_request,
+            slot=approval_request.slots.first(),
             person=team.ava,
             requester_id=approval_request.requester_id,
             content_hash=approval_request.content_hash,

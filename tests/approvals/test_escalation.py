@@ -25,7 +25,7 @@ def test_substitutes_are_fixed_at_request_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
     add_substitute(team.rae, "founder", 2)
     approval_request = team.request_approval(due_minutes=5)
-    founder_slot, success_slot = approval_request.seats.all()
+    founder_slot, success_slot = approval_request.slots.all()
     assert (founder_slot.substitutes, founder_slot.substitutes_from) == ([team.ada.pk], approval_request.due_at)
     assert (success_slot.substitutes, success_slot.substitutes_from) == ([], None)
     add_substitute(team.cleo, "founder", 3)
@@ -47,13 +47,13 @@ def test_substitute_can_vote_immediately_if_requester_is_sole_holder(team: Any) 
 
     PersonFactory(organisation=team.organisation, name="Ines", roles=["incident-commander"])
     approval_request = team.request_approval(rule, due_minutes=5)
-    assert approval_request.seats.get().substitutes_from == approval_request.due_at
+    assert approval_request.slots.get().substitutes_from == approval_request.due_at
 
 
 def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
     escalation_policy = [{"minutes": 10, "roles": ["cto"]}, {"minutes": 5, "roles": ["engineering-manager"]}]
     approval_request = team.request_approval(ladder=escalation_policy, due_minutes=5)
-    first_level, second_level = approval_request.rungs.all()
+    first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.roles, second_level.roles) == (["engineering-manager"], ["cto"])
     assert first_level.at == approval_request.due_at
     assert second_level.at - first_level.at == timedelta(minutes=5)
@@ -63,14 +63,14 @@ def test_auto_granted_request_requires_acknowledgement(team: Any) -> None:
     approval_request = team.request_approval(
         {}, told_after=["founder", "incident-commander"], told_within_minutes=30, ladder=[]
     )
-    (acknowledgement,) = approval_request.debts.all()
+    (acknowledgement,) = approval_request.pending_acknowledgements.all()
     assert (approval_request.state, acknowledgement.person, acknowledgement.role) == ("granted", team.ava, "founder")
-    assert acknowledgement.due_at - acknowledgement.owed_at >= timedelta(minutes=29)
+    assert acknowledgement.due_at - acknowledgement.created_at >= timedelta(minutes=29)
 
 
 def test_request_needing_approval_creates_no_acknowledgements(team: Any) -> None:
     approval_request = team.request_approval(told_after=["founder"])
-    assert not approval_request.debts.exists()
+    assert not approval_request.pending_acknowledgements.exists()
 
 
 def test_request_stores_scope_and_required_permission(team: Any) -> None:
@@ -79,7 +79,7 @@ def test_request_stores_scope_and_required_permission(team: Any) -> None:
         team.environment,
         team.environment.service_id,
     )
-    assert approval_request.right == "approve_restores"
+    assert approval_request.required_permission == "approve_restores"
 
 
 def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None:
@@ -91,7 +91,7 @@ def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None
     assert event.text.endswith("(waiting for Founder or Client Success Lead). Ada may vote for Founder now")
     assert event.details["substitutes"] == [str(team.ada.pk)]
     vote = lifecycle.vote(approval_request, by=team.ada, decision="approve", content_hash=approval_request.content_hash)
-    assert vote.seat.roles == ["founder"]
+    assert vote.slot.roles == ["founder"]
     approved = Event.objects.get(kind=events.APPROVED.name, subject_id=str(approval_request.pk))
     assert approved.text == "Ada approved as substitute for Founder."
 
@@ -100,7 +100,7 @@ def test_escalation_level_is_reached_once(team: Any) -> None:
     escalation_policy = [{"minutes": 0.0001, "roles": ["founder"]}, {"minutes": 60, "roles": ["cto"]}]
     approval_request = team.request_approval(ladder=escalation_policy)
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
-    first_level, second_level = approval_request.rungs.all()
+    first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.reached_at is not None, second_level.reached_at) == (True, None)
     event = Event.objects.get(kind=events.ESCALATED.name, subject_id=str(approval_request.pk))
     assert event.text == "No decision for 0 min. Call Founder: Do it"
@@ -111,7 +111,7 @@ def test_escalation_stops_after_decision(team: Any) -> None:
     approval_request = team.request_approval({"all_of": ["founder"]}, ladder=[{"minutes": 0.0001, "roles": ["cto"]}])
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     assert expiry.process_deadlines() == 0
-    assert approval_request.rungs.get().reached_at is None
+    assert approval_request.escalation_levels.get().reached_at is None
 
 
 def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:

@@ -172,8 +172,8 @@ NO_APPROVAL_PLAYBOOK = SubjectPolicy("Derrimut rollback, revision 1", {"all_of":
 
 
 def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -> None:
-    create_rule(team, "P0 starts at once", severities=["P0"], told_after=["cto"])
-    create_rule(team, "Restores", impacts=["restore"], demand={"all_of": ["cto"]})
+    create_rule(team, "P0 starts at once", severities=["P0"], acknowledgement_roles=["cto"])
+    create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
     at_p0 = {"kind": "rollback.start", "severity": "P0", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
     plain_decision = evaluate_policy(team, **at_p0)
     assert (get_slots(plain_decision), plain_decision.told_after, plain_decision.right) == ([], ("cto",), "approve")
@@ -185,7 +185,7 @@ def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -
 
 def test_decision_explains_restore_rule_override(team: Any, production: Any) -> None:
     create_rule(team, "P0 starts at once", severities=["P0"])
-    create_rule(team, "Restores", impacts=["restore"], demand={"all_of": ["cto"]})
+    create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
     decision = evaluate_policy(team, kind="rollback.start", severity="P0", environment=production, impacts=["restore"])
     assert decision.name == "Restores"
     assert decision.explanation == (
@@ -195,7 +195,7 @@ def test_decision_explains_restore_rule_override(team: Any, production: Any) -> 
 
 
 def test_playbook_approvers_cannot_replace_restore_approver(team: Any, production: Any) -> None:
-    create_rule(team, "Restores", impacts=["restore"], demand={"all_of": ["cto"]})
+    create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
     two_person_policy = SubjectPolicy("Two people, revision 1", {"all_of": ["founder", "client-success-lead"]})
     decision = evaluate_policy(
         team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=two_person_policy
@@ -273,21 +273,23 @@ def test_playbook_fallback_applies_only_without_rules(team: Any) -> None:
     assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=fallback_policy)) == [
         ["incident-commander"]
     ]
-    create_rule(team, "P1", severities=["P1"], demand={"all_of": ["engineering-lead"]})
+    create_rule(team, "P1", severities=["P1"], required_approvers={"all_of": ["engineering-lead"]})
     assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=fallback_policy)) == [
         ["engineering-lead"]
     ]
 
 
 def test_playbook_without_approvals_does_not_override_rule(team: Any) -> None:
-    create_rule(team, "P0 needs the commander", severities=["P0"], demand={"all_of": ["incident-commander"]})
+    create_rule(
+        team, "P0 needs the commander", severities=["P0"], required_approvers={"all_of": ["incident-commander"]}
+    )
     decision = evaluate_policy(team, kind="rollback.start", severity="P0", otherwise=NO_APPROVAL_PLAYBOOK)
     assert get_slots(decision) == [["incident-commander"]]
 
 
 def test_decision_mentions_equally_strict_rule(team: Any) -> None:
-    create_rule(team, "A", demand={"all_of": ["cto"]})
-    create_rule(team, "B", demand={"all_of": ["founder"]})
+    create_rule(team, "A", required_approvers={"all_of": ["cto"]})
+    create_rule(team, "B", required_approvers={"all_of": ["founder"]})
     assert evaluate_policy(team, kind="freeze.lift").explanation.endswith("“A” is just as strict.")
 
 
@@ -309,12 +311,12 @@ def test_decision_mentions_equally_strict_rule(team: Any) -> None:
 def test_rule_matches_only_when_all_conditions_hold(
     team: Any, condition: dict[str, Any], situation: dict[str, Any], expected: bool
 ) -> None:
-    create_rule(team, "One", demand={"all_of": ["cto"]}, **condition)
+    create_rule(team, "One", required_approvers={"all_of": ["cto"]}, **condition)
     assert bool(get_slots(evaluate_policy(team, kind="rollback.start", **situation))) is expected
 
 
 def test_environment_rule_applies_only_to_that_environment(team: Any, production: Any) -> None:
-    create_rule(team, "Here", environment=production, demand={"all_of": ["cto"]})
+    create_rule(team, "Here", environment=production, required_approvers={"all_of": ["cto"]})
     other = EnvironmentFactory(service=production.service, name="staging", kind="staging")
     assert get_slots(evaluate_policy(team, kind="freeze.lift", environment=production)) == [["cto"]]
     assert get_slots(evaluate_policy(team, kind="freeze.lift", environment=other)) == []
@@ -323,14 +325,14 @@ def test_environment_rule_applies_only_to_that_environment(team: Any, production
 
 
 def test_retired_and_foreign_rules_are_ignored(team: Any) -> None:
-    create_rule(team, "Over", demand={"all_of": ["cto"]}, active=False)
-    create_rule(OrganisationFactory(), "Theirs", demand={"all_of": ["cto"]})
+    create_rule(team, "Over", required_approvers={"all_of": ["cto"]}, active=False)
+    create_rule(OrganisationFactory(), "Theirs", required_approvers={"all_of": ["cto"]})
     assert get_slots(evaluate_policy(team, kind="freeze.lift")) == []
 
 
 def test_decision_uses_two_queries(team: Any, production: Any, django_assert_num_queries: Any) -> None:
     for number in range(5):
-        create_rule(team, f"Rule {number}", demand={"all_of": ["cto"]})
+        create_rule(team, f"Rule {number}", required_approvers={"all_of": ["cto"]})
     with django_assert_num_queries(2):
         evaluate_policy(team, kind="rollback.start", severity="P0", environment=production, otherwise=PLAYBOOK)
 
@@ -351,7 +353,7 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
         )
         != []
     )
-    create_rule(team, "At P0 the CTO", severities=["P0"], demand={"all_of": ["cto"]})
+    create_rule(team, "At P0 the CTO", severities=["P0"], required_approvers={"all_of": ["cto"]})
     decision = evaluate_policy(team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, right="operate")
     assert (get_slots(decision), decision.right) == ([["cto"]], "approve")
     at_p1 = evaluate_policy(team, kind="rollback.adopt", severity="P1", otherwise=two_person_policy, right="operate")

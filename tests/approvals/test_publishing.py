@@ -9,7 +9,7 @@ import pytest
 from apps.accounts.models import Role
 from apps.accounts.roles.changes import set_grant
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.playbooks import lifecycle, review
 from apps.playbooks.models import Revision
@@ -47,7 +47,7 @@ def ines(team: Any) -> Any:
 @pytest.fixture
 def rule(team: Any, ines: Any) -> Rule:
     return Rule.objects.create(
-        organisation=team, name="Two for a playbook", kinds=["playbook.publish"], demand={"all_of": ["cto"]}
+        organisation=team, name="Two for a playbook", kinds=["playbook.publish"], required_approvers={"all_of": ["cto"]}
     )
 
 
@@ -63,7 +63,7 @@ def get_state(draft: Revision) -> str:
 def test_publishes_immediately_without_rule(draft: Revision, hanna: Any) -> None:
     lifecycle.publish(draft, by=hanna, comment="First")
     assert get_state(draft) == "published"
-    assert not Question.objects.exists()
+    assert not ApprovalRequest.objects.exists()
 
 
 def test_rule_defers_publication_until_approved(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:

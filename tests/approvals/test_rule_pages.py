@@ -57,13 +57,16 @@ def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
     response = browser.post("/rules/additions/", form_data, follow=True)
     assert "The rule “Two in production” holds from now on." in response.content.decode()
     rule = Rule.objects.get(name="Two in production")
-    assert (rule.environment, rule.demand) == (portal, {"all_of": [], "any_of": ["cto", "founder"], "needed": 2})
-    assert rule.ladder == [{"minutes": 5, "roles": ["cto"]}, {"minutes": 10, "roles": ["founder", "cto"]}]
+    assert (rule.environment, rule.required_approvers) == (
+        portal,
+        {"all_of": [], "any_of": ["cto", "founder"], "needed": 2},
+    )
+    assert rule.escalation_policy == [{"minutes": 5, "roles": ["cto"]}, {"minutes": 10, "roles": ["founder", "cto"]}]
     page = browser.get(f"/rules/{rule.pk}/").content.decode()
     assert "5: cto\n10: founder, cto" in page
     browser.post(f"/rules/{rule.pk}/changes/", {**form_data, "needed": "1"})
     rule.refresh_from_db()
-    assert rule.demand["needed"] == 1
+    assert rule.required_approvers["needed"] == 1
     response = browser.post(f"/rules/{rule.pk}/retirement/", follow=True)
     assert "decides nothing any more" in response.content.decode()
     assert browser.get(f"/rules/{rule.pk}/").status_code == 404

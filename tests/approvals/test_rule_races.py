@@ -8,7 +8,7 @@ import pytest
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.approvals.rule_lifecycle import change_rule
@@ -37,7 +37,9 @@ def admin(team: Team) -> Person:
 
 @pytest.fixture
 def rule(team: Team) -> Rule:
-    return Rule.objects.create(organisation=team.organisation, name="One", kinds=[KIND], demand={"all_of": ["founder"]})
+    return Rule.objects.create(
+        organisation=team.organisation, name="One", kinds=[KIND], required_approvers={"all_of": ["founder"]}
+    )
 
 
 def get_policy_decision(team: Team) -> PolicyDecision:
@@ -45,7 +47,7 @@ def get_policy_decision(team: Team) -> PolicyDecision:
 
 
 @transaction.atomic
-def request_approval(team: Team, policy_decision: PolicyDecision) -> Question:
+def request_approval(team: Team, policy_decision: PolicyDecision) -> ApprovalRequest:
     require_current_decision(policy_decision, team.organisation)
     return lifecycle.request_approval(
         organisation=team.organisation,
@@ -64,12 +66,14 @@ def set_required_role(rule: Rule, role: str) -> Rule:
     return change_rule(rule, by=SYSTEM, rule_input={"name": "One", "kinds": [KIND], "all_of": [role]})
 
 
-def list_stale_open_requests(team: Team, role: str) -> list[Question]:
-    open_requests = Question.objects.filter(organisation=team.organisation, state="open").prefetch_related("seats")
+def list_stale_open_requests(team: Team, role: str) -> list[ApprovalRequest]:
+    open_requests = ApprovalRequest.objects.filter(organisation=team.organisation, state="open").prefetch_related(
+        "slots"
+    )
     return [
         approval_request
         for approval_request in open_requests
-        if [slot.roles for slot in approval_request.seats.all()] != [[role]]
+        if [slot.roles for slot in approval_request.slots.all()] != [[role]]
     ]
 
 

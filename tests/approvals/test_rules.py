@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
@@ -38,7 +38,7 @@ def production(team: Any) -> Any:
 
 
 @pytest.fixture
-def open_request(team: Any, production: Any) -> Question:
+def open_request(team: Any, production: Any) -> ApprovalRequest:
     """An open approval request governed only by the playbook's policy."""
     rae = PersonFactory(organisation=team, name="Rae", roles=["incident-commander"])
     playbook_policy = SubjectPolicy("Portal rollback, revision 1", {"any_of": ["technical-lead"]})
@@ -58,15 +58,15 @@ def open_request(team: Any, production: Any) -> Question:
     )
 
 
-def get_state(approval_request: Question) -> str:
-    return Question.objects.values_list("state", flat=True).get(pk=approval_request.pk)
+def get_state(approval_request: ApprovalRequest) -> str:
+    return ApprovalRequest.objects.values_list("state", flat=True).get(pk=approval_request.pk)
 
 
 def test_rule_creation_change_and_retirement_are_audited(team: Any, ada: Any, production: Any) -> None:
     rule = create_rule(
         team, by=ada, rule_input={**TWO_APPROVER_RULE, "kinds": ["rollback.start"], "severities": ["P0", "P1"]}
     )
-    assert rule.demand == {"all_of": ["founder", "cto"], "any_of": [], "needed": 1}
+    assert rule.required_approvers == {"all_of": ["founder", "cto"], "any_of": [], "needed": 1}
     rule = change_rule(
         rule,
         by=ada,
@@ -155,7 +155,7 @@ def test_foreign_and_unknown_services_raise_same_error(team: Any, ada: Any) -> N
 # --- a rule changes --------------------------------------------------------------------------------------------------
 
 
-def test_new_rule_voids_affected_requests(team: Any, ada: Any, open_request: Question) -> None:
+def test_new_rule_voids_affected_requests(team: Any, ada: Any, open_request: ApprovalRequest) -> None:
     create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
     assert get_state(open_request) == "void"
     event = Event.objects.get(kind="question.voided", subject_id=str(open_request.pk))
@@ -187,13 +187,13 @@ def test_weakening_or_retiring_rule_voids_its_requests(team: Any, ada: Any, prod
         assert get_state(approval_request) == "void"
 
 
-def test_irrelevant_rule_leaves_request_open(team: Any, ada: Any, open_request: Question) -> None:
+def test_irrelevant_rule_leaves_request_open(team: Any, ada: Any, open_request: ApprovalRequest) -> None:
     create_rule(team, by=ada, rule_input={**TWO_APPROVER_RULE, "severities": ["P3"]})
     create_rule(team, by=ada, rule_input={"name": "Milder", "any_of": ["technical-lead", "cto"]})
     assert get_state(open_request) == "open"
 
 
-def test_foreign_rule_leaves_request_open(open_request: Question) -> None:
+def test_foreign_rule_leaves_request_open(open_request: ApprovalRequest) -> None:
     other = PersonFactory(organisation=OrganisationFactory(), roles=["admin"])
     create_rule(other.organisation, by=other, rule_input=TWO_APPROVER_RULE)
     assert get_state(open_request) == "open"
@@ -251,7 +251,9 @@ def test_seeding_does_not_recreate_retired_rule(team: Any, ada: Any) -> None:
 
 
 def test_default_rules_all_require_approval(team: Any) -> None:
-    assert all(rule.demand["all_of"] or rule.demand["any_of"] for rule in create_missing_rules(team))
+    assert all(
+        rule.required_approvers["all_of"] or rule.required_approvers["any_of"] for rule in create_missing_rules(team)
+    )
 
 
 @pytest.mark.django_db(transaction=True)

@@ -9,7 +9,7 @@ from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person
 from apps.accounts.people.duplicate_accounts import mark_distinct
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
 from apps.approvals.request_card import as_json, build_card
 from apps.approvals.requests import lifecycle
@@ -22,7 +22,7 @@ from tests.approvals.test_counting import insert_vote
 ONE_APPROVER_RULE = {"any_of": ["founder", "technical-lead"]}
 
 
-def approve(approval_request: Question, person: Person) -> None:
+def approve(approval_request: ApprovalRequest, person: Person) -> None:
     fresh = Person.objects.get(pk=person.pk)
     lifecycle.vote(approval_request, by=fresh, decision="approve", content_hash=approval_request.content_hash)
 
@@ -54,8 +54,8 @@ def test_requester_cannot_approve_with_duplicate_account(team: Any, twin: Person
     assert f"({twin.email}) may be the same person as Rae" in build_card(approval_request)["involved"]
     assert [entry["person"] for entry in as_json(approval_request)["involved"]] == [twin.email]
     with pytest.raises(DatabaseError, match="may be one person"), transaction.atomic():
-        insert_vote(approval_request, twin, approval_request.seats.get())
-        Question.objects.filter(pk=approval_request.pk).update(state="granted")
+        insert_vote(approval_request, twin, approval_request.slots.get())
+        ApprovalRequest.objects.filter(pk=approval_request.pk).update(state="granted")
 
 
 def test_duplicate_counts_with_independent_approver_and_is_audited(team: Any, twin: Person) -> None:
@@ -81,7 +81,7 @@ def test_namesakes_count_separately_after_independent_confirmation(team: Any, tw
     admin = PersonFactory(organisation=team.organisation, name="Ada Admin", roles=["admin"])
     pending_change = mark_distinct(team.rae, twin, by=admin)
     assert pending_change
-    control_request = Question.objects.get(kind="control.change")
+    control_request = ApprovalRequest.objects.get(kind="control.change")
     with pytest.raises(ForbiddenError, match="You used one of the two accounts"):
         approve(control_request, twin)
     approve(control_request, team.ada)

@@ -13,7 +13,7 @@ from django.test import Client
 
 from apps.accounts.models import Person
 from apps.approvals import events
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.timeline.audit_log import record_event
@@ -29,7 +29,7 @@ from tests.racing import RacePool, race_pool
 ROUNDS = 12
 
 
-def approve(approval_request: Question, person: Any, **kwargs: Any) -> Vote:
+def approve(approval_request: ApprovalRequest, person: Any, **kwargs: Any) -> Vote:
     return lifecycle.vote(
         approval_request, by=person, decision="approve", content_hash=approval_request.content_hash, **kwargs
     )
@@ -72,7 +72,7 @@ def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> No
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with transaction.atomic():
-        lifecycle.close(Question.objects.get(pk=approval_request.pk), state)
+        lifecycle.close(ApprovalRequest.objects.get(pk=approval_request.pk), state)
         record_event(events.EXPIRED, approval_request, by=team.rae, title="x")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         record_event(events.VOTE_WITHDRAWN, approval_request, by=team.ava, title="x", role="x")

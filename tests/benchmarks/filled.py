@@ -115,10 +115,10 @@ def finished_rollback(slug: str) -> Rollback:
     rollback = proposals.propose(
         *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
     )
-    vote_fields = {"decision": "approve", "plan_hash": rollback.plan_hash, "accepts": rollback.question.losses}
-    for slot in rollback.question.seats.all():
+    vote_fields = {"decision": "approve", "plan_hash": rollback.plan_hash, "accepts": rollback.approval_request.losses}
+    for slot in rollback.approval_request.slots.all():
         voter = Person.objects.filter(organisation=organisation, roles__slug__in=slot.roles).exclude(pk=commander.pk)[0]
-        lifecycle.vote(rollback, by=voter, confirm=rollback.question.confirm, **vote_fields)
+        lifecycle.vote(rollback, by=voter, confirm=rollback.approval_request.confirm, **vote_fields)
     wait_until(lambda: rows.get().state in ("succeeded", "failed"), 600, interval=1)
     return rows.get(state="succeeded")
 
@@ -164,7 +164,7 @@ class Copier:
 
 
 def _create_people(organisation: Organisation, people: int) -> None:
-    permissions = Role.objects.get(organisation=organisation, slug="on-call-engineer").rights
+    permissions = Role.objects.get(organisation=organisation, slug="on-call-engineer").permission_codes
     for number in range(Role.objects.filter(organisation=organisation).count(), ROLES):
         create_role(
             organisation,
@@ -314,7 +314,7 @@ def _copy_rollbacks(copier: Copier, template: Rollback, rollbacks: int, incident
     step_requests_sql = (
         f"SELECT question_id FROM rollbacks_step WHERE rollback_id = '{template.pk}' AND question_id IS NOT NULL"
     )
-    request_filter = f"('{template.question_id}' = {{0}} OR {{0}} IN ({step_requests_sql}))"
+    request_filter = f"('{template.approval_request_id}' = {{0}} OR {{0}} IN ({step_requests_sql}))"
     url = f"replace(t.url, '{template.pk}', pg_temp.key('{template.pk}', k)::text)"
     overrides = {
         **scope_columns,

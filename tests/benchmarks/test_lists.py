@@ -70,14 +70,14 @@ def populate(host: Connection, count: int) -> None:
             environment=environment,
             severity="P1",
             person=admin,
-            look_at=deployed_at,
+            next_check_at=deployed_at,
         )
         AlertRule.objects.create(**common_fields, environment=environment, severity="P1", labels={"team": str(number)})
         Route.objects.create(
             **common_fields, name=f"Route {number}", audience="public", connection=host, recipients=["a@b.example"]
         )
         Subscription.objects.create(
-            **common_fields, address=f"reader{number}@example.com", asked_at=now, confirmed_at=now
+            **common_fields, email=f"reader{number}@example.com", requested_at=now, confirmed_at=now
         )
         incident = incidents.declare(
             organisation,

@@ -79,7 +79,7 @@ class Team:
 
     def approve(self, rollback: Rollback) -> None:
         """Give the one vote that is needed."""
-        approval_request = rollback.question
+        approval_request = rollback.approval_request
         lifecycle.vote(
             rollback,
             by=self.ava,

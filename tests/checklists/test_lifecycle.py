@@ -8,7 +8,7 @@ import pytest
 from django.db import DatabaseError, connections, transaction
 
 from apps.checklists import lifecycle
-from apps.checklists.models import Checklist, Item, Tick
+from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.incidents.next_step import list_due_items
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import ForbiddenError, InvalidInputError
@@ -29,7 +29,7 @@ def test_latest_completion_wins_and_history_is_kept(item, ian, tess):
     lifecycle.set_item_result(item, by=tess, result="not_applicable")
     item.refresh_from_db()
     assert item.state == "not_applicable"
-    assert [tick.result for tick in item.ticks.all()] == ["not_applicable", "undone", "done"]
+    assert [tick.result for tick in item.completions.all()] == ["not_applicable", "undone", "done"]
     assert item.latest_completion.person == tess
     events = Event.objects.filter(kind__startswith="checklist.item").order_by("pk")
     assert [event.text for event in events] == [
@@ -43,14 +43,14 @@ def test_latest_completion_wins_and_history_is_kept(item, ian, tess):
 def test_double_click_records_one_completion(item, ian):
     lifecycle.set_item_result(item, by=ian, result="done")
     lifecycle.set_item_result(item, by=ian, result="done")
-    assert Tick.objects.count() == 1
+    assert ItemCompletion.objects.count() == 1
 
 
 def test_completing_item_requires_permission(item, stella, mallory):
     for person in (stella, mallory):
         with pytest.raises(ForbiddenError):
             lifecycle.set_item_result(item, by=person, result="done")
-    assert not Tick.objects.exists()
+    assert not ItemCompletion.objects.exists()
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_concurrent_completions_record_one_per_item(checklist, ian, tess):
 
     with ThreadPoolExecutor(6) as threads:
         list(threads.map(press, [(item, person) for item in (first, second, third) for person in (ian, tess)]))
-    assert Tick.objects.count() == 3
+    assert ItemCompletion.objects.count() == 3
     assert set(Item.objects.values_list("state", flat=True)) == {"done"}
 
 
@@ -90,4 +90,4 @@ def test_concurrent_completions_record_one_per_item(checklist, ian, tess):
 def test_completions_are_immutable_in_database(item, ian):
     lifecycle.set_item_result(item, by=ian, result="done")
     with pytest.raises(DatabaseError, match="never changes"), transaction.atomic():
-        Tick.objects.update(result="not_applicable")
+        ItemCompletion.objects.update(result="not_applicable")

@@ -6,7 +6,7 @@ import pytest
 from django.urls import reverse
 
 from apps.checklists import lifecycle
-from apps.checklists.models import Tick
+from apps.checklists.models import ItemCompletion
 
 
 def test_the_incident_shows_its_checklists_with_one_form_for_all_buttons(browser_for, ian, incident, checklist, item):
@@ -49,7 +49,7 @@ def test_item_is_inaccessible_to_outsiders_and_stakeholders(browser_for, mallory
         assert browser.get(reverse("checklists:item", args=[item.pk])).status_code == status
         form_data = {"tick": f"{item.pk}:done"}
         assert browser.post(reverse("checklists:create_tick"), form_data).status_code == status
-    assert not Tick.objects.exists()
+    assert not ItemCompletion.objects.exists()
 
 
 @pytest.mark.parametrize("tick_value", ["", "x", "x:done", ":", "\x00:done"])

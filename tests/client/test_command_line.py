@@ -73,8 +73,8 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     assert code == command_line.EXIT_USAGE
     assert "   1  Put the previous version back" in stderr
     assert "--accept 'Share links made since then stop opening.'" in stderr
-    losses = [arg for loss in rollback.question.losses for arg in ("--accept", loss)]
-    accept_args = (*losses, "--confirm", rollback.question.confirm)
+    losses = [arg for loss in rollback.approval_request.losses for arg in ("--accept", loss)]
+    accept_args = (*losses, "--confirm", rollback.approval_request.confirm)
     code, stdout, _ = run_cli(scenario.ava, "approve", *accept_args)
     assert (code, "1 of 2 approved, missing client-success-lead" in stdout) == (0, True)
     code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")

@@ -8,13 +8,13 @@ import pytest
 from django.db.models import Q
 from django.urls import reverse
 
-from apps.approvals.models import Rung
+from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import list_channels, remind
 from apps.communications.chat import live_messages
 from apps.communications.chat.role_mentions import set_groups
-from apps.communications.models import LivingNotice, Notice
+from apps.communications.models import LiveMessage, Notification
 from apps.communications.notifications import dispatcher
 from apps.communications.notifications.routes import create_route
 from apps.communications.outbox.outbox import set_mention_policy
@@ -80,24 +80,24 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
     questions.void(approval_request, by=ian, reason="not needed")
     post_update(incident, by=ian, audience="internal", text="We know more")
     slack.simulators.control("faults", method="DELETE")
-    Notice.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
+    Notification.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
     deliver()
     root_message, *replies = slack.list_messages()
     assert "Investigating" in json.dumps(root_message)
     assert [message["thread_ts"] for message in replies] == [root_message["ts"]] * len(replies)
     assert "Withdrawn" in json.dumps(replies[0]["blocks"]), "nobody is asked for what is over"
-    assert set(Notice.objects.values_list("state", flat=True)) == {"delivered"}
+    assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
 
 
 def test_rate_limited_edit_is_retried_later(slack, incident, ian):
     dispatcher.sweep()
     deliver()
     lifecycle.identify(incident, by=ian)
-    LivingNotice.objects.update(look_at="2020-01-01T00:00Z")
+    LiveMessage.objects.update(next_check_at="2020-01-01T00:00Z")
     slack.simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
     assert live_messages.refresh_due() == 0
-    live_notice = LivingNotice.objects.get()
-    assert (live_notice.look_at - live_notice.notice.delivered_at).total_seconds() > 100
+    live_notice = LiveMessage.objects.get()
+    assert (live_notice.next_check_at - live_notice.notification.delivered_at).total_seconds() > 100
     refresh_live_messages()
     assert "Identified" in json.dumps(slack.list_messages()[0])
 
@@ -171,7 +171,7 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
     dispatcher.sweep()
     deliver()
     assert "Reminder, vote by" in slack.find_message("Reminder from", "Mia Castellano")["text"]
-    Rung.objects.update(at="2020-01-01T00:00Z")
+    EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()
     event = dispatcher.Event.objects.get(kind="question.rung_reached")
     dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
@@ -215,12 +215,12 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
         )
         remind(approval_request, by=ian)
         destinations.append(list_channels(approval_request))
-        Rung.objects.update(at="2020-01-01T00:00Z")
+        EscalationLevel.objects.update(at="2020-01-01T00:00Z")
         expiry.process_deadlines()
         dispatcher.sweep()
         reached = dispatcher.Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
         dispatcher.handle_event(None, event_id=reached.pk, kind=reached.kind)
-        notices = Notice.objects.filter(Q(question=approval_request) | Q(reason=f"event:{reached.pk}"))
+        notices = Notification.objects.filter(Q(approval_request=approval_request) | Q(reason=f"event:{reached.pk}"))
         return [(notice.connection.name, notice.reason.partition(":")[0]) for notice in notices.order_by("created_at")]
 
     destinations: list[list[str]] = []

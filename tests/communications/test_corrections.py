@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat import live_messages
 from apps.communications.models import Update
@@ -41,12 +41,12 @@ def test_correcting_approved_update_requires_approval(incident, ian):
         organisation=incident.organisation,
         name="Two read it first",
         kinds=["message.external"],
-        demand={"all_of": ["client-success-lead"]},
+        required_approvers={"all_of": ["client-success-lead"]},
     )
     approval_request = post_update(incident, by=ian, audience="public", text=ORIGINAL_TEXT)
     questions.vote(approval_request, by=cleo, decision="approve", content_hash=approval_request.content_hash)
     correction_request = correct_update(Update.objects.get(), by=other_commander, text=CORRECTED_TEXT)
-    assert isinstance(correction_request, Question)
+    assert isinstance(correction_request, ApprovalRequest)
     assert Update.objects.get().text == ORIGINAL_TEXT
     questions.vote(correction_request, by=cleo, decision="approve", content_hash=correction_request.content_hash)
     assert Update.objects.get().text == CORRECTED_TEXT

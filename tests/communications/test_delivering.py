@@ -11,7 +11,7 @@ from django.db import connections
 from django.utils import timezone
 
 from apps.approvals.requests.lifecycle import request_approval
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.outbox.outbox import enqueue, enqueue_thread_root
 from apps.timeline.models import Event
@@ -26,7 +26,7 @@ def notice(incident):
     enqueue_thread_root(chat, incident)
     delivery.deliver_due()
     enqueue(chat, "Hello <!channel>", reason="test", incident=incident)
-    return Notice.objects.get(reason="test")
+    return Notification.objects.get(reason="test")
 
 
 def list_posts(outside, text="Hello"):
@@ -36,7 +36,7 @@ def list_posts(outside, text="Hello"):
 
 def retry_now(notice):
     """Make the notice due and run delivery."""
-    Notice.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     delivered = delivery.deliver_due()
     notice.refresh_from_db()
     return delivered
@@ -54,7 +54,7 @@ def test_a_message_is_delivered_once_and_recorded(notice, provider_simulators):
 
 def test_notices_are_deduplicated_by_reason(notice, incident):
     assert enqueue(notice.connection, "Other words", reason="test", incident=incident) == 0
-    assert Notice.objects.filter(reason="test").count() == 1
+    assert Notification.objects.filter(reason="test").count() == 1
 
 
 def test_lost_response_does_not_cause_duplicate_post(notice, provider_simulators):
@@ -117,7 +117,7 @@ def test_permanent_error_abandons_notice_and_records_event(notice, provider_simu
 
 def test_notice_is_abandoned_after_max_attempts(notice, provider_simulators):
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=None, times=1000)
-    Notice.objects.update(attempts=delivery.MAX_ATTEMPTS - 1)
+    Notification.objects.update(attempts=delivery.MAX_ATTEMPTS - 1)
     retry_now(notice)
     assert (notice.state, notice.next_attempt_at) == ("given_up", None)
 
@@ -165,7 +165,7 @@ def create_approval_request(incident, ian):
 def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, provider_simulators, settings):
     settings.BASE_URL = "https://portal.example"
     create_approval_request(incident, ian)
-    notice = Notice.objects.get(question__isnull=False, person=None)
+    notice = Notification.objects.get(approval_request__isnull=False, person=None)
     headline, incident_line, approvers_line, *_ = notice.text.split("\n")
     assert re.fullmatch(r"Approve or reject by .+: Roll back portal to v2\.30\.4", headline)
     assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
@@ -176,10 +176,12 @@ def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, pr
 
 def test_sweep_finds_request_whose_signal_was_lost(incident, ian):
     create_approval_request(incident, ian)  # inside the test's transaction no signal is sent
-    assert not Notice.objects.exists()
+    assert not Notification.objects.exists()
     assert dispatcher.sweep() == 2
     assert dispatcher.sweep() == 0
-    assert set(Notice.objects.filter(question__isnull=False).values_list("way", flat=True)) == {"", "mail"}
+    assert set(
+        Notification.objects.filter(approval_request__isnull=False).values_list("delivery_channel", flat=True)
+    ) == {"", "mail"}
 
 
 def test_sweep_query_count_is_bounded(incident, ian, django_assert_max_num_queries):
@@ -200,7 +202,7 @@ def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_si
 
 def steal_claim(notice):
     """Expire the lease and return a second worker's claim."""
-    Notice.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     return delivery._claim_next()
 
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, transaction
 
-from apps.accounts.models import Person, Role, RoleHolding
-from apps.approvals.models import Question, Rule
+from apps.accounts.models import Person, Role, RoleAssignment
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.expiry import process_deadlines
-from apps.communications.models import Update, WaitingUpdate
+from apps.communications.models import PendingUpdate, Update
 from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
@@ -32,7 +32,7 @@ def rule(incident: Incident) -> Rule:
         organisation=incident.organisation,
         name="Customers read what two have read",
         kinds=["message.external"],
-        demand={"all_of": ["client-success-lead"]},
+        required_approvers={"all_of": ["client-success-lead"]},
         due_minutes=5,
     )
 
@@ -42,14 +42,14 @@ def cleo(incident: Incident) -> Person:
     return PersonFactory(organisation=incident.organisation, name="Cleo", roles=["client-success-lead"])
 
 
-def submit_update(incident: Incident, by: Person, audience: str = "public", **kwargs: Any) -> Question:
+def submit_update(incident: Incident, by: Person, audience: str = "public", **kwargs: Any) -> ApprovalRequest:
     """Post an update that needs approval and return the approval request."""
     approval_request = post_update(incident, by=by, audience=audience, text=UPDATE_TEXT, **kwargs)
-    assert isinstance(approval_request, Question)
+    assert isinstance(approval_request, ApprovalRequest)
     return approval_request
 
 
-def cast_vote(approval_request: Question, by: Person, decision: str = "approve") -> None:
+def cast_vote(approval_request: ApprovalRequest, by: Person, decision: str = "approve") -> None:
     questions.vote(approval_request, by=by, decision=decision, content_hash=approval_request.content_hash)
 
 
@@ -82,7 +82,7 @@ def test_rule_for_other_severity_does_not_apply(incident, ian, rule) -> None:
 
 def test_author_cannot_approve_own_update(incident, ian, rule) -> None:
     role = Role.objects.get(organisation=incident.organisation, slug="client-success-lead")
-    RoleHolding.objects.create(organisation=incident.organisation, person=ian, role=role)
+    RoleAssignment.objects.create(organisation=incident.organisation, person=ian, role=role)
     with pytest.raises(ForbiddenError):
         cast_vote(submit_update(incident, ian), ian)
     assert not Update.objects.exists()
@@ -111,7 +111,7 @@ def test_undecided_update_expires(incident, ian, cleo, rule) -> None:
 
 def test_only_author_can_withdraw_pending_update(incident, ian, cleo, rule) -> None:
     approval_request = submit_update(incident, ian)
-    pending_update = WaitingUpdate.objects.get()
+    pending_update = PendingUpdate.objects.get()
     with pytest.raises(ForbiddenError):
         approval.withdraw(pending_update, by=cleo)
     approval.withdraw(pending_update, by=ian)
@@ -124,7 +124,7 @@ def test_only_author_can_withdraw_pending_update(incident, ian, cleo, rule) -> N
 
 def test_double_submit_creates_one_approval_request(incident, ian, rule) -> None:
     assert submit_update(incident, ian) == submit_update(incident, ian)
-    assert Question.objects.count() == 1
+    assert ApprovalRequest.objects.count() == 1
 
 
 def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian, cleo, rule) -> None:
@@ -174,12 +174,12 @@ def test_service_token_cannot_request_approval(client, incident, rule) -> None:
     path = f"/api/v1/incidents/{incident.pk}/updates"
     response = client.post(path, data=body, content_type="application/json", headers=token.header)
     assert response.status_code == 403
-    assert not Question.objects.exists()
+    assert not ApprovalRequest.objects.exists()
 
 
 def test_foreign_pending_update_returns_404(api_client_for, ian, mallory, incident, rule) -> None:
     submit_update(incident, ian)
-    pending_update = WaitingUpdate.objects.get()
+    pending_update = PendingUpdate.objects.get()
     foreign = api_client_for(mallory).post(f"/waiting-updates/{pending_update.pk}/withdrawal")
     missing = api_client_for(mallory).post(f"/waiting-updates/{incident.pk}/withdrawal")
     assert (foreign.status_code, foreign.content) == (missing.status_code, missing.content)
@@ -193,7 +193,7 @@ def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident,
     assert response.headers["Location"] == f"/incidents/{incident.pk}/updates/waiting/"
     author_html = browser.get(response.headers["Location"]).content.decode()
     assert "Withdraw" in author_html
-    pending_update = WaitingUpdate.objects.get()
+    pending_update = PendingUpdate.objects.get()
     approver_html = browser_for(cleo).get(response.headers["Location"]).content.decode()
     assert "Read and decide" in approver_html
     assert "Withdraw" not in approver_html
@@ -217,7 +217,11 @@ def test_database_rejects_unapproved_update(incident, ian, rule, change) -> None
     fields = {"audience": "public", "phase": "investigating", "text": UPDATE_TEXT, **change}
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Update.objects.create(
-            organisation=incident.organisation, incident=incident, author=ian, question=approval_request, **fields
+            organisation=incident.organisation,
+            incident=incident,
+            author=ian,
+            approval_request=approval_request,
+            **fields,
         )
     assert get_sqlstate(exc_info) == "RG009"
 
@@ -232,18 +236,18 @@ def test_database_rejects_editing_approved_update(incident, ian, cleo, rule) -> 
 def test_pending_update_is_immutable_and_must_match_its_request(incident, ian, rule) -> None:
     approval_request = submit_update(incident, ian)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        WaitingUpdate.objects.update(text="Other words")
+        PendingUpdate.objects.update(text="Other words")
     assert get_sqlstate(exc_info) == "RG011"
-    pending_update = WaitingUpdate(
+    pending_update = PendingUpdate(
         organisation=incident.organisation,
         incident=incident,
         author=ian,
         audience="public",
         phase="investigating",
         text="Never asked",
-        question=approval_request,
+        approval_request=approval_request,
     )
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         pending_update.save(force_insert=True)
     assert get_sqlstate(exc_info) == "RG009"
-    assert approval_request.expires_at - approval_request.asked_at > timedelta(minutes=5)
+    assert approval_request.expires_at - approval_request.requested_at > timedelta(minutes=5)

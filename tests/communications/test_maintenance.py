@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.publishing import Announcement
@@ -116,10 +116,10 @@ def test_announcement_waits_for_external_message_approval(client, portal, ian):
         organisation=portal.organisation,
         name="Two read it first",
         kinds=["message.external"],
-        demand={"all_of": ["client-success-lead"]},
+        required_approvers={"all_of": ["client-success-lead"]},
     )
     approval_request = lifecycle.announce(portal.organisation, build_announcement(portal), by=ian)
-    assert isinstance(approval_request, Question)
+    assert isinstance(approval_request, ApprovalRequest)
     assert "Upgrade" not in client.get(PAGE).content.decode()
     assert "Links open slowly." in str(questions.get_facts(approval_request))
     questions.vote(approval_request, by=cleo, decision="approve", content_hash=approval_request.content_hash)

@@ -6,7 +6,7 @@ import pytest
 from django.urls import reverse
 
 from apps.communications.chat.pagerduty_incidents import get_reference, link_external_incident
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.notifications.routes import create_route
 from apps.communications.outbox.outbox import enqueue
@@ -31,7 +31,7 @@ def pager(environment, provider_simulators):
 
 
 def deliver():
-    Notice.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
+    Notification.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
     while delivery.deliver_due():
         pass
 

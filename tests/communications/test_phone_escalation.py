@@ -10,7 +10,7 @@ from django.test import Client
 
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import list_channels, remind
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.communications.notifications.sample_message import send_test_notification
 from apps.communications.people import preferences
@@ -80,7 +80,7 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
     assert (called, texted) == (NUMBER, NUMBER)
     assert "Reminder, vote by" in spoken
     assert re.search(r"https://portal\.example/\S+$", text)
-    notice = Notice.objects.get(way="call")
+    notice = Notification.objects.get(delivery_channel="call")
     webhook_url = webhooks.get_webhook_url(twilio)
     callback = provider_simulators.run_action(
         "twilio", "report", sid=notice.external_reference, status="no-answer", address=webhook_url
@@ -102,14 +102,16 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
     approval_request = request_approval(incident, ian)
     preferences.update_preferences(mia, channels=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
     remind(approval_request, by=ian)
-    assert list(Notice.objects.filter(way__in=["text", "call"]).values_list("way", flat=True)) == ["call"]
+    assert list(
+        Notification.objects.filter(delivery_channel__in=["text", "call"]).values_list("delivery_channel", flat=True)
+    ) == ["call"]
     questions.void(approval_request, by=ian, reason="not needed")
     delivery.deliver_due()
     assert list_twilio_requests(provider_simulators) == []
     incident.severity = "P3"
     incident.save(update_fields=["severity"])
     remind(request_approval(incident, ian), by=ian)
-    assert Notice.objects.filter(way="call").count() == 1
+    assert Notification.objects.filter(delivery_channel="call").count() == 1
 
 
 @pytest.mark.django_db(transaction=True)
@@ -126,5 +128,5 @@ def test_trial_notification_and_phone_number_validation(provider_simulators, inc
     )
     assert browser_for(mia).post("/profile/notifications/choices/", form_data).status_code == 302
     mia.refresh_from_db()
-    assert (mia.phone, "call" in mia.ways_off) == ("+49 (0)170 1234567", False)
+    assert (mia.phone, "call" in mia.disabled_channels) == ("+49 (0)170 1234567", False)
     assert "You cannot be texted or called" not in browser_for(mia).get("/profile/notifications/").content.decode()

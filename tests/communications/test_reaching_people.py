@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.approvals.models import Rung
+from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval
 from apps.approvals.requests.reminders import find_unreachable, remind
-from apps.communications.models import Device, Notice
+from apps.communications.models import Device, Notification
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.people import devices, preferences
 from apps.timeline.exceptions import InvalidInputError
@@ -67,7 +67,7 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approve or reject")
     link = urlsplit(mail.get_content().split()[-1]).path
     assert browser_for(ian).get(link).url == "/incidents/"
-    assert Notice.objects.get().opened_at is None, "somebody else has followed it"
+    assert Notification.objects.get().opened_at is None, "somebody else has followed it"
     assert browser_for(mia).get(link).url == "/incidents/"
     html = browser_for(ian).get(f"/approvals/{approval_request.pk}/messages/").content.decode()
     assert mia.name in html
@@ -111,7 +111,7 @@ def test_smtp_outage_costs_one_attempt_per_batch(
     remind(create_approval_request(chatless_incident, ian), by=ian)
     dispatcher.sweep()
     assert delivery.deliver_due() == 0
-    assert sorted(Notice.objects.values_list("attempts", "state")) == [(0, "waiting"), (1, "waiting")]
+    assert sorted(Notification.objects.values_list("attempts", "state")) == [(0, "waiting"), (1, "waiting")]
 
 
 def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: Any, mia: Any, client: Any) -> None:
@@ -124,7 +124,7 @@ def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: 
     assert payload["title"].endswith(": Roll back portal")
     assert (payload["tag"], payload["silent"]) == (str(approval_request.pk), False)
     assert browser.headers[0]["Urgency"] == "high"
-    notice = Notice.objects.get(way="phone")
+    notice = Notification.objects.get(delivery_channel="phone")
     assert urlsplit(payload["url"]).path == f"/messages/{notice.pk}/"
     assert client.post(payload["receipt"]).status_code == 204
     notice.refresh_from_db()
@@ -140,7 +140,9 @@ def test_push_410_disables_device(chatless_incident: Any, ian: Any, mia: Any) ->
         create_approval_request(chatless_incident, ian)
         delivery.deliver_due()
     assert Device.objects.get().ended_at is not None
-    assert Notice.objects.get(way="phone").last_error.startswith("Chrome on Android takes no notifications any more")
+    assert Notification.objects.get(delivery_channel="phone").last_error.startswith(
+        "Chrome on Android takes no notifications any more"
+    )
 
 
 def test_disallowed_or_invalid_push_subscription_is_rejected(mia: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -176,7 +178,7 @@ def test_only_severe_incident_overrides_quiet_hours(
         create_approval_request(incident, ian)
         delivery.deliver_due()
     assert [payload["silent"] for payload in browser.got] == [silent]
-    assert not Notice.objects.filter(way="mail").exists(), "she has switched mails off"
+    assert not Notification.objects.filter(delivery_channel="mail").exists(), "she has switched mails off"
 
 
 def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, provider_simulators: Any) -> None:
@@ -199,12 +201,12 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
         environment=chatless_incident.environment,
         ladder=[{"minutes": 5, "roles": ["founder"]}, {"minutes": 10, "roles": ["founder"]}],
     )
-    Rung.objects.update(at="2020-01-01T00:00Z")
+    EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()
     for event in Event.objects.filter(kind="question.rung_reached"):
         dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
-    assert Notice.objects.filter(connection=pager).count() == 1
-    assert Notice.objects.filter(person=mia, rings=True, reason__startswith="event:").count() == 2
+    assert Notification.objects.filter(connection=pager).count() == 1
+    assert Notification.objects.filter(person=mia, urgent=True, reason__startswith="event:").count() == 2
 
 
 def test_page_names_who_to_call_when_no_channel_exists(
@@ -212,7 +214,7 @@ def test_page_names_who_to_call_when_no_channel_exists(
 ) -> None:
     settings.EMAIL_BACKEND = FILE_EMAIL_BACKEND
     approval_request = create_approval_request(chatless_incident, ian)
-    assert not Notice.objects.exists()
+    assert not Notification.objects.exists()
     url = f"/approvals/{approval_request.pk}/"
     assert (
         f"<b>Nobody can be told.</b> No chat, mail server or phone is set up for this. Call {mia.name}."

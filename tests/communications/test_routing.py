@@ -9,7 +9,7 @@ import time_machine
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.models import Notice, Route, Update
+from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.notifications.channels import get_channel_inventory
 from apps.communications.notifications.routes import create_route, retire_route
@@ -49,7 +49,7 @@ def agencies(environment, amy, make_connection):
 
 
 def list_notice_texts(route):
-    return list(route.notices.order_by("created_at").values_list("text", flat=True))
+    return list(route.notifications.order_by("created_at").values_list("text", flat=True))
 
 
 @pytest.mark.django_db(transaction=True)
@@ -70,7 +70,7 @@ def test_update_is_emailed_only_to_its_audience(incident, ian, agencies, provide
 def test_sweep_routes_missed_update_once(incident, ian, agencies, hours):
     with time_machine.travel(timezone.now() + timedelta(hours=hours)):  # that of Postgres stays right
         post_update(incident, by=ian, audience="public", text="We look into it.")
-    Notice.objects.all().delete()
+    Notification.objects.all().delete()
     Update.objects.update(routed_at=None)
     dispatcher.sweep()
     dispatcher.sweep()
@@ -88,7 +88,7 @@ def test_updates_continue_same_thread_and_status_entry(
         post_update(incident, by=ian, audience="public", text=text)
     for _ in range(3):
         delivery.deliver_due()
-    assert set(Notice.objects.values_list("state", flat=True)) == {"delivered"}
+    assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
     posts = [entry for entry in provider_simulators.journal("slack") if "chat.postMessage" in entry["path"]]
     threads = [
         "thread_ts" in str(entry) for entry in posts if "We are looking into it" in str(entry) or "words" in str(entry)
@@ -105,11 +105,11 @@ def test_updates_keep_order_after_outage(incident, ian, agencies, provider_simul
     delivery.deliver_due()
     post_update(incident, by=ian, audience="public", text="Second words")
     assert delivery.deliver_due() == 0  # the second waits for the first
-    Notice.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     delivery.deliver_due()
-    Notice.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     delivery.deliver_due()
-    first, second = agencies.notices.order_by("created_at")
+    first, second = agencies.notifications.order_by("created_at")
     assert (first.state, second.state) == ("delivered", "delivered")
     assert first.delivered_at < second.delivered_at
 
@@ -166,7 +166,7 @@ def test_chat_is_reminded_before_and_after_update_is_due(incident, ian):
         dispatcher.sweep()
         return reminders.order_by("-created_at").values_list("text", flat=True)
 
-    reminders = Notice.objects.filter(incident=incident).exclude(reason__startswith=THREAD_ROOT_PREFIX)
+    reminders = Notification.objects.filter(incident=incident).exclude(reason__startswith=THREAD_ROOT_PREFIX)
 
     assert list(due(10)) == []
     assert "due at" in due(2)[0]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.models import Notice, Subscription
+from apps.communications.models import Notification, Subscription
 from apps.communications.notifications import delivery
 from apps.communications.notifications.routes import create_route
 from apps.communications.status_page import public_page
@@ -48,17 +48,17 @@ def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, ma
     public_page.configure(organisation, by=amy, open=True, intro="", names={environment.pk: "The portal"}, mail=mail)
     for email in (ADA, BO, UNKNOWN_RECIPIENT):
         subscriptions.confirm(subscriptions.request_subscription(organisation, email))
-    Notice.objects.all().delete()
+    Notification.objects.all().delete()
     server.answers[b"<bo"] = "451 come back later"
     post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="We look into it.")
     delivery.deliver_due()
     assert [email["To"] for email in server.mails] == [ADA]
     del server.answers[b"<bo"]
-    Notice.objects.update(next_attempt_at="2020-01-01T00:00Z")
+    Notification.objects.update(next_attempt_at="2020-01-01T00:00Z")
     delivery.deliver_due()
     assert [email["To"] for email in server.mails] == [ADA, BO]
     assert "/subscriptions/" in server.mails[1]["List-Unsubscribe"]
-    assert Subscription.objects.get(paused_at__isnull=False).address == UNKNOWN_RECIPIENT
+    assert Subscription.objects.get(paused_at__isnull=False).email == UNKNOWN_RECIPIENT
 
 
 @pytest.mark.django_db(transaction=True)

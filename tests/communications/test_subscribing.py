@@ -10,7 +10,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.rest_api import RateLimitError
-from apps.communications.models import Component, Notice, Subscription
+from apps.communications.models import Component, Notification, Subscription
 from apps.communications.notifications import delivery
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.subscribers import subscriptions
@@ -96,7 +96,7 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
     assert "You get no more" in client.post(page, {"List-Unsubscribe": "One-Click"}).content.decode()
     assert client.post(page).status_code == 200  # email clients may POST twice
     assert not Subscription.objects.exists()
-    assert not Notice.objects.exclude(recipients=[]).exists(), "addresses are kept in subscriptions only"
+    assert not Notification.objects.exclude(recipients=[]).exists(), "addresses are kept in subscriptions only"
 
 
 def test_subscribe_page_hides_incident_title_until_public_update(client, organisation, incident, ian):
@@ -159,8 +159,8 @@ def test_shared_link_subscriber_gets_its_audience_updates_until_revoked(
 @pytest.mark.django_db(transaction=True)
 def test_undeliverable_email_does_not_block_other_subscribers(organisation, incident, ian, provider_simulators):
     create_subscriptions(organisation, ADA, "bo@agency.example", "cy@agency.example")
-    Notice.objects.all().delete()
-    Subscription.objects.filter(address="bo@agency.example").update(address="bo agency")
+    Notification.objects.all().delete()
+    Subscription.objects.filter(email="bo@agency.example").update(email="bo agency")
     post_update(incident, by=ian, audience="public", text="We look into it.")
     deliver()
     deliver()
@@ -172,7 +172,7 @@ def test_undeliverable_email_does_not_block_other_subscribers(organisation, inci
 @pytest.mark.django_db
 def test_bounce_pauses_subscription_until_reconfirmed(organisation, mail):
     ada, bo = create_subscriptions(organisation, ADA, "bo@agency.example")
-    for event, to in (("email.bounced", "Ada <ADA@agency.example>"), ("email.delivery_delayed", bo.address)):
+    for event, to in (("email.bounced", "Ada <ADA@agency.example>"), ("email.delivery_delayed", bo.email)):
         hook_received.send(None, connection=mail, delivery="1", event=event, payload={"data": {"to": [to]}})
     ada.refresh_from_db()
     bo.refresh_from_db()
@@ -190,13 +190,13 @@ def test_subscription_requests_are_rate_limited(client, organisation, monkeypatc
     assert "typed@x.example" in html  # input is preserved
     assert Subscription.objects.count() == 3
     subscriptions.request_subscription(organisation, "a0@x.example")
-    assert Notice.objects.filter(recipients=["a0@x.example"]).count() == 1
+    assert Notification.objects.filter(recipients=["a0@x.example"]).count() == 1
     for _ in range(subscriptions.MAX_PER_EMAIL):
         Subscription.objects.create(
             organisation=organisation,
-            address=ADA,
+            email=ADA,
             incident=IncidentFactory(environment=Component.objects.first().environment),
-            asked_at=timezone.now(),
+            requested_at=timezone.now(),
         )
     with pytest.raises(RateLimitError, match="several times"):
         subscriptions.request_subscription(organisation, ADA)
@@ -216,14 +216,14 @@ def test_invalid_email_is_rejected_with_message(client, organisation, address):
     assert 'role="alert"' in response.content.decode() or "error" in response.content.decode()
     with pytest.raises(InvalidInputError):
         subscriptions.request_subscription(organisation, address)
-    assert not Notice.objects.exists()
+    assert not Notification.objects.exists()
 
 
 @pytest.mark.django_db
 def test_unconfirmed_subscriptions_are_purged(organisation, incident):
     silent = subscriptions.request_subscription(organisation, "silent@x.example")
     (ada,) = create_subscriptions(organisation, ADA)
-    Subscription.objects.update(asked_at=timezone.now() - timedelta(days=2))
+    Subscription.objects.update(requested_at=timezone.now() - timedelta(days=2))
     assert subscriptions.delete_expired() == 1
     assert list(Subscription.objects.all()) == [ada]
     assert silent.state == "waiting"
@@ -232,10 +232,10 @@ def test_unconfirmed_subscriptions_are_purged(organisation, incident):
 @pytest.mark.django_db
 def test_resubscribing_does_not_modify_existing_subscription(organisation):
     (ada,) = create_subscriptions(organisation, ADA)
-    Subscription.objects.update(asked_at=timezone.now() - timedelta(hours=1))
+    Subscription.objects.update(requested_at=timezone.now() - timedelta(hours=1))
     subscription = subscriptions.request_subscription(organisation, ADA, parts=[Component.objects.first().pk])
-    assert (subscription.pk, subscription.state, subscription.parts.count()) == (ada.pk, "heard", 0)
-    assert "You already get status emails" in Notice.objects.order_by("created_at").last().subject
+    assert (subscription.pk, subscription.state, subscription.components.count()) == (ada.pk, "heard", 0)
+    assert "You already get status emails" in Notification.objects.order_by("created_at").last().subject
 
 
 @pytest.mark.django_db
@@ -267,7 +267,7 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     csv_text = browser.get(path, {"format": "csv"}).content.decode()
     assert f"{ADA},everything,heard," in csv_text
     assert "'=bo@agency.example" in csv_text  # prevents CSV formula injection
-    ada = Subscription.objects.get(address=ADA)
+    ada = Subscription.objects.get(email=ADA)
     assert browser.post(reverse("communications:erasure", args=[ada.pk])).status_code == 302
     api = api_client_for(amy, ("read", "admin"))
     (bo,) = api.get("/subscribers").json()["items"]

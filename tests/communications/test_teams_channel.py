@@ -8,7 +8,7 @@ import pytest
 
 from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat.role_mentions import set_groups
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from apps.timeline.exceptions import InvalidInputError
@@ -72,7 +72,7 @@ def test_workflow_posts_approval_request_and_updates_with_mentions(provider_simu
     assert call["msteams"]["entities"][0]["mentioned"] == {"id": mia.email, "name": "Mia Castellano"}
     assert call["actions"][0]["url"].endswith("/r/")
     assert update["msteams"]["entities"][0]["mentioned"]["id"] == mia.email
-    assert set(Notice.objects.filter(person=None).values_list("state", flat=True)) == {"delivered"}
+    assert set(Notification.objects.filter(person=None).values_list("state", flat=True)) == {"delivered"}
 
 
 @pytest.mark.parametrize("teams", [{"app_secret": "simulated-app-secret-motion-mavericks"}], indirect=True)

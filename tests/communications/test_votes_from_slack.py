@@ -10,10 +10,10 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat import accounts
-from apps.communications.models import ChatAccount, Notice
+from apps.communications.models import ChatAccount, Notification
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import ApplicationError
@@ -86,7 +86,7 @@ def test_user_links_slack_account_then_votes_by_button(slack, staging, request_a
     assert "counts as Mia Castellano" in slack.find_message("counts as", MIA)["text"]
     vote = Vote.objects.get()
     assert (vote.person, vote.decision, vote.role) == (mia, "approve", "founder")
-    assert Question.objects.get(pk=approval_request.pk).state == "granted"
+    assert ApprovalRequest.objects.get(pk=approval_request.pk).state == "granted"
 
     updated_message = next(message for message in slack.list_messages() if message["ts"] == vote_message["ts"])
     assert list_button_actions(updated_message) == []
@@ -111,9 +111,9 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
     assert "The plan changed" in press_approve(value=f"{approval_request.pk}:{'0' * 64}")
     assert "no longer exists" in press_approve(value="1:2")
     assert "no longer exists" in press_approve(value=f"{ian.pk}:{approval_request.content_hash}")
-    Organisation.objects.update(second_factor_since=timezone.now())
+    Organisation.objects.update(mfa_required_since=timezone.now())
     assert "you have none" in press_approve()
-    Organisation.objects.update(second_factor_since=None)
+    Organisation.objects.update(mfa_required_since=None)
     for role in mia.roles.all():
         lifecycle.revoke_role(mia, role, by=SYSTEM)
     assert "hold none of these roles" in press_approve()
@@ -193,7 +193,7 @@ def test_link_token_is_single_use_and_tenant_scoped(slack, chat, mia, mallory, l
     assert ChatAccount.objects.filter(ended_at=None).count() == 1
     assert chat_account["id"] == str(linked_account.pk)
     assert Event.objects.filter(kind="chat_account.linked").count() == 2
-    assert not Notice.objects.filter(text__contains=token).exists()
+    assert not Notification.objects.filter(text__contains=token).exists()
 
 
 def test_admin_can_unlink_another_persons_chat_account(linked_account, mia, ian, environment, browser_for):

@@ -13,7 +13,7 @@ from django.test import Client
 from slack_sdk.signature import SignatureVerifier
 
 from apps.communications.chat import live_messages
-from apps.communications.models import LivingNotice
+from apps.communications.models import LiveMessage
 from apps.communications.notifications import delivery
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
@@ -106,5 +106,5 @@ def deliver() -> None:
 
 def refresh_live_messages() -> None:
     """Force an immediate refresh of every live message."""
-    LivingNotice.objects.update(look_at="2020-01-01T00:00Z")
+    LiveMessage.objects.update(next_check_at="2020-01-01T00:00Z")
     deliver()

@@ -6,7 +6,7 @@ import pytest
 from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle
 from apps.deployments.freezes import lifecycle as freezes
@@ -26,7 +26,7 @@ def is_frozen(environment: Environment) -> bool:
     return FreezeSwitch.objects.get(environment=environment).frozen
 
 
-def approve(approval_request: Question, person: Person) -> None:
+def approve(approval_request: ApprovalRequest, person: Person) -> None:
     questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
 
 

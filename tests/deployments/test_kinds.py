@@ -6,7 +6,7 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import vote
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
@@ -71,7 +71,7 @@ def test_changing_kind_from_production_requires_approval(production: Environment
     assert "One more person has to approve: Carl" in page.content.decode()
     production.refresh_from_db()
     assert production.is_production
-    approval_request = Question.objects.get(kind="control.change")
+    approval_request = ApprovalRequest.objects.get(kind="control.change")
     vote(approval_request, by=carl, decision="approve", content_hash=approval_request.content_hash)
     production.refresh_from_db()
     assert production.kind == "staging"

@@ -39,7 +39,7 @@ def hosted_environment(mavericks: Organisation, simulators: Simulators) -> Envir
 
 def poll_host(environment: Environment) -> Environment:
     """Run a worker's next poll and return the reloaded environment."""
-    Environment.objects.filter(pk=environment.pk).update(look_at=None)
+    Environment.objects.filter(pk=environment.pk).update(next_poll_at=None)
     assert host_polling.poll_due() == 1
     return Environment.objects.select_related("service", "live").get(pk=environment.pk)
 
@@ -88,7 +88,7 @@ def list_live_events(environment: Environment) -> list[str]:
 
 def test_unregistered_release_is_discovered_with_commit(hosted_environment: Environment) -> None:
     assert hosted_environment.live is not None
-    assert hosted_environment.live.found
+    assert hosted_environment.live.discovered
     assert hosted_environment.live.commit or hosted_environment.live.summary
     assert get_live_status(hosted_environment).is_current
     assert get_live_status(hosted_environment).source == "Vercel"
@@ -120,7 +120,7 @@ def test_release_promoted_at_host_is_live_and_logged(
     live = poll_host(hosted_environment).live
 
     assert live is not None
-    assert (live.reference, live.version, live.found) == (reference, "v9.1.0", True)
+    assert (live.reference, live.version, live.discovered) == (reference, "v9.1.0", True)
     line = f"v9.1.0 is live in portal production, says Vercel; before it was {before.version}. No rollback did it."
     assert list_live_events(hosted_environment)[-1] == line
     assert register(ivo, reference, "v9.1.0-named").json()["live"] is True
@@ -143,23 +143,23 @@ def test_release_rolled_back_at_host_is_not_a_target_until_promoted(
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live != bad
     bad.refresh_from_db()
-    assert bad.taken_back_by.startswith("somebody at Vercel on ")
+    assert bad.rolled_back_by.startswith("somebody at Vercel on ")
     assert not any(target.known_good for target in list_targets(poll_host(hosted_environment), query_host=False))
 
     call_vercel(simulators, "POST", f"/v10/projects/{get_project_id(hosted_environment)}/promote/{bad.reference}")
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live == bad
     bad.refresh_from_db()
-    assert bad.taken_back_by == ""
+    assert bad.rolled_back_by == ""
 
     # Rolling back to a release that was itself rolled back still marks the newer one as rolled back.
     earlier = hosted_environment.deployments.exclude(pk=bad.pk).get()
-    hosted_environment.deployments.filter(pk=earlier.pk).update(taken_back_by="RB-1 because of INC-1 on 1 Dec")
+    hosted_environment.deployments.filter(pk=earlier.pk).update(rolled_back_by="RB-1 because of INC-1 on 1 Dec")
     call_vercel(simulators, "POST", f"/v9/projects/{get_project_id(hosted_environment)}/rollback/{earlier.reference}")
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live == earlier
     bad.refresh_from_db()
-    assert bad.taken_back_by.startswith("somebody at Vercel on ")
+    assert bad.rolled_back_by.startswith("somebody at Vercel on ")
 
 
 def test_rolling_release_is_live_with_its_percentage(hosted_environment: Environment, simulators: Simulators) -> None:
@@ -286,7 +286,7 @@ def test_unchanged_polls_use_constant_query_count(hosted_environment: Environmen
     host_polling.poll_due()
     counts = []
     for environments in (Environment.objects.filter(pk=hosted_environment.pk), Environment.objects.all()):
-        environments.update(look_at=None)
+        environments.update(next_poll_at=None)
         with CaptureQueriesContext(connection) as queries:
             claimed = host_polling.poll_due()
         counts.append((claimed, len(queries)))

@@ -11,7 +11,7 @@ import pytest
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import kill_switch, lifting
 from apps.deployments.freezes import lifecycle as freezes
@@ -61,7 +61,7 @@ def test_concurrent_lift_requests_create_one_request(racer_pool: RacePool, team:
     )
     assert first_outcome
     assert second_outcome.error_code == "already_asked"
-    assert Question.objects.filter(kind=lifting.LIFT_KIND, state="open").count() == 1
+    assert ApprovalRequest.objects.filter(kind=lifting.LIFT_KIND, state="open").count() == 1
 
 
 def test_deactivating_voter_during_lift_vote_does_not_deadlock(racer_pool: RacePool, team: Organisation) -> None:
@@ -115,7 +115,7 @@ def test_two_workers_poll_each_host_once(
         return sum(claimed_counts), _count_project_requests(simulators) - before
 
     host_polling.poll_due()  # the first poll also fetches details of new deployments
-    Environment.objects.update(look_at=None)
+    Environment.objects.update(next_poll_at=None)
     assert both_do(host_polling.poll_due) == (3, 2)
     assert both_do(target_probe.probe_due_environments) == (3, 2)
 

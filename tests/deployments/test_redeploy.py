@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle, playbook_lookup
 from apps.deployments.models import Environment
@@ -54,11 +54,11 @@ def get_gate_reasons(environment: Environment, version: str = "v3") -> str:
     return " ".join(gate.evaluate_gate(environment.service, environment, version).reasons)
 
 
-def request_redeploy(environment: Environment, by: Person, version: str = "v3") -> Question:
+def request_redeploy(environment: Environment, by: Person, version: str = "v3") -> ApprovalRequest:
     return redeployment.request_redeployment(environment, by=by, version=version, **CAUSE)
 
 
-def cast_vote(approval_request: Question, by: Person, decision: str = "approve") -> None:
+def cast_vote(approval_request: ApprovalRequest, by: Person, decision: str = "approve") -> None:
     questions.vote(approval_request, by=by, decision=decision, content_hash=approval_request.content_hash)
 
 
@@ -128,7 +128,7 @@ def test_rule_sets_required_approvers(pinned: Environment, ivo: Person, tess: Pe
         organisation=pinned.organisation,
         name="Two for the next try",
         kinds=["deployment.redeploy"],
-        demand={"all_of": ["technical-lead", "founder"]},
+        required_approvers={"all_of": ["technical-lead", "founder"]},
     )
     approval_request = request_redeploy(pinned, ivo)
     cast_vote(approval_request, tess)
@@ -160,7 +160,7 @@ def test_request_requires_version_root_cause_and_evidence(
     body: dict[str, Any] = {"version": "v3", **CAUSE, field: " "}
     response = make_api_client(ivo).post(path, body, content_type="application/json")
     assert (response.status_code, response.json()["field"]) == (422, field)
-    assert not Question.objects.exists()
+    assert not ApprovalRequest.objects.exists()
 
 
 def test_api_creates_and_lists_redeployment_requests(

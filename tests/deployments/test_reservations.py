@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments import lifecycle, reservations
-from apps.deployments.models import Occupancy
+from apps.deployments.models import Reservation
 from apps.deployments.releases.windows import cancel_window, find_window, list_windows, plan_window
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
@@ -49,10 +49,10 @@ def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, to
 
 def test_reservation_expires(staging, production, ivo, tom) -> None:
     reservations.reserve(staging, by=tom, reason="A drill", until=timezone.now() + HOUR)
-    Occupancy.objects.update(until=timezone.now() - HOUR)
+    Reservation.objects.update(until=timezone.now() - HOUR)
     assert reservations.get_active_reservation(staging) is None
     reservations.reserve(staging, by=ivo, reason="A hotfix", until=timezone.now() + HOUR)
-    assert Occupancy.objects.filter(released_at=None).count() == 1
+    assert Reservation.objects.filter(released_at=None).count() == 1
     with pytest.raises(InvalidInputError, match="customers"):
         reservations.reserve(production, by=ivo, reason="Mine", until=timezone.now() + HOUR)
 

@@ -193,7 +193,7 @@ def test_probe_stores_host_response(hosted_environment: Environment) -> None:
     assert (old.usable, old.usable_reason) == (True, "Ready at Vercel.")
     assert old.checked_at is not None
     assert old.served_at is not None
-    assert hosted_environment.host_says["live"]
+    assert hosted_environment.host_report["live"]
 
 
 def test_page_shows_release_served_by_host_over_registered_one(hosted_environment: Environment, ivo: Person) -> None:

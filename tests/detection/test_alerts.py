@@ -10,7 +10,7 @@ import pytest
 from django.utils import timezone
 
 from apps.detection import alert_rules, alerts
-from apps.detection.models import Alarm, Alert
+from apps.detection.models import Alert, IncidentDetection
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
@@ -183,7 +183,7 @@ def test_severer_alert_escalates_incident_and_alert_after_resolution_opens_new_o
     post_alert(source)
     post_alert(source, "f2", team="payments")
     incident = Incident.objects.get()
-    assert (incident.severity, Alarm.objects.get().severity) == ("P0", "P0")
+    assert (incident.severity, IncidentDetection.objects.get().severity) == ("P0", "P0")
     lifecycle.resolve(incident, by=ida)
     post_alert(source, start_time="04:00")
     assert Incident.objects.count() == 1, "it began before somebody resolved it"
@@ -238,7 +238,7 @@ def test_alerts_are_ordered_by_event_time_not_delivery_time(environment: Any, sl
     receive_alert(source, slug, fires=False, minutes_ago=5)
     receive_alert(source, slug, fires=True, minutes_ago=10)
     assert not Incident.objects.exists(), "it was over before it was told"
-    assert not Alarm.objects.exists()
+    assert not IncidentDetection.objects.exists()
     receive_alert(source, slug, fires=True, minutes_ago=2)
     receive_alert(source, slug, fires=False, minutes_ago=4)
     assert Alert.objects.get(incident=Incident.objects.get()).ended_at is None, "that end was of an earlier time"

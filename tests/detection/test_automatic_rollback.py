@@ -7,13 +7,13 @@ from typing import Any
 
 from apps.approvals.requests import lifecycle
 from apps.checks.models import ProbeRound
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import alert_paging
 from apps.communications.notifications.delivery import deliver_due
 from apps.deployments.models import Deployment, Environment
 from apps.detection import alert_rules, pre_approvals, user_reports, verdicts, watch_polling, watches
 from apps.detection.alarms import raise_alarm
-from apps.detection.models import Alarm, Proposal, Watch
+from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.health import get_health
@@ -36,14 +36,17 @@ def pre_approve(stage: Any, watch: Watch) -> Any:
     pre_approval = pre_approvals.request_approval(watch, by=stage.rae, days=7, every_minutes=60)
     for person in (stage.ava, stage.cleo):
         lifecycle.vote(
-            pre_approval.question, by=person, decision="approve", content_hash=pre_approval.question.content_hash
+            pre_approval.approval_request,
+            by=person,
+            decision="approve",
+            content_hash=pre_approval.approval_request.content_hash,
         )
     return pre_approval
 
 
 def poll_watch_now(watch: Watch) -> None:
     """Make the watch due and run one worker poll."""
-    Watch.objects.filter(pk=watch.pk).update(look_at=database_now())
+    Watch.objects.filter(pk=watch.pk).update(next_check_at=database_now())
     assert watch_polling.poll_due_watches() == 1
 
 
@@ -82,7 +85,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     incident = Incident.objects.get(detected=True)
     alert_paging.page_on_call()
     deliver_due()
-    pages = Notice.objects.filter(incident=incident, reason__startswith="alarm:")
+    pages = Notification.objects.filter(incident=incident, reason__startswith="alarm:")
     assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
     assert alert_paging.page_on_call() == 0
 
@@ -90,7 +93,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     poll_watch_now(watch)
     rollback = Rollback.objects.get(incident=incident)
     assert rollback.state == "queued"
-    assert Proposal.objects.get().agreement == pre_approval
+    assert Proposal.objects.get().pre_approval == pre_approval
     assert calm_scenario.run(rollback).state == "succeeded"
     kinds = list(Event.objects.for_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
     expected = [
@@ -112,10 +115,10 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
 def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -> None:
     raise_alarm(calm_scenario.environment, title="Slow", description="Alerts: some requests are slow", severity="P2")
     assert alert_paging.page_on_call() == 1, "only the chat hears of it"
-    Alarm.objects.update(raised_at=database_now() - timedelta(hours=3))
+    IncidentDetection.objects.update(raised_at=database_now() - timedelta(hours=3))
     raise_alarm(calm_scenario.environment, title="Down", description="Alerts: nothing answers", severity="P0")
     assert alert_paging.page_on_call() == 2
-    page = Notice.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
+    page = Notification.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
     assert page.text.startswith("P0 ")
     assert "nothing answers" in page.text
     assert alert_paging.page_on_call() == 0

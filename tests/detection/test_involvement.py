@@ -11,7 +11,7 @@ from django.db import DatabaseError, transaction
 from django.test import Client
 
 from apps.accounts.access import tokens
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle as deployments
 from apps.detection import conflict_of_interest, pre_approvals, user_reports, watches
@@ -60,9 +60,9 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
     assert (response.status_code, response.json()["detail"]) == (403, reason)
     assert questions.list_awaiting_vote(calm_scenario.ava) == []
     with pytest.raises(DatabaseError, match="Only people who brought this about"), transaction.atomic():
-        Question.objects.filter(pk=rollback.question_id).update(state="granted")
+        ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted")
     with pytest.raises(DatabaseError, match="keeps who brought it about"), transaction.atomic():
-        Question.objects.filter(pk=rollback.question_id).update(involved=[])
+        ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(involved=[])
 
     other = PersonFactory(organisation=calm_scenario.organisation, name="Otto", roles=["founder"])
     page = sign_in(other).get(f"/rollbacks/{rollback.pk}/").content.decode()

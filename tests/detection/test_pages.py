@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.detection.models import Alarm, AlertRule, StandingAgreement, UserReport, Watch
+from apps.detection.models import AlertRule, IncidentDetection, PreApproval, UserReport, Watch
 from apps.incidents.models import Incident
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -27,7 +27,7 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
 
     response = browser.post(f"/signals/watches/{watch.pk}/agreement/", {"days": "7", "every_minutes": "60"})
     assert response.status_code == 302
-    approval_request = StandingAgreement.objects.get().question
+    approval_request = PreApproval.objects.get().approval_request
     approval_html = sign_in(calm_scenario.ava).get(f"/approvals/{approval_request.pk}/").content.decode()
     assert "Share links fail" in approval_html
     assert "revision 1, as it is published now" in approval_html
@@ -57,7 +57,7 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
     assert UserReport.objects.filter(incident=incident, critical=True, text="My link is dead").exists()
     assert browser.post(f"{incident_url}verdict/", {"right": "perhaps"}).status_code == 422
     assert browser.post(f"{incident_url}verdict/", {"right": "no"}).status_code == 302
-    assert Alarm.objects.get().right is False
+    assert IncidentDetection.objects.get().confirmed is False
     assert "A false alarm" in browser.get(incident_url).content.decode()
 
 

@@ -10,7 +10,7 @@ import pytest
 from django.db import DatabaseError, transaction
 from django.utils import timezone
 
-from apps.accounts.models import RoleHolding
+from apps.accounts.models import RoleAssignment
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.pre_approvals import grant_from_pre_approval
 from apps.communications.models import Update
@@ -49,7 +49,11 @@ def create_proposal(stage: Any, watch: Watch, pre_approval: Any) -> Proposal:
     with transaction.atomic():
         rollback = proposals.propose(proposal_input, draft)
         return Proposal.objects.create(
-            organisation=stage.organisation, watch=watch, release=stage.bad, rollback=rollback, agreement=pre_approval
+            organisation=stage.organisation,
+            watch=watch,
+            release=stage.bad,
+            rollback=rollback,
+            pre_approval=pre_approval,
         )
 
 
@@ -71,7 +75,7 @@ def test_database_blocks_start_without_valid_pre_approval(
         return reason
 
     freeze = {"stops": "rollbacks", "scope": "organisation", "reason": "Stop"}
-    role_holdings = RoleHolding.objects.filter(person=calm_scenario.cleo)
+    role_holdings = RoleAssignment.objects.filter(person=calm_scenario.cleo)
     assert (
         get_denial_reason(lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"))
         == "What was agreed beforehand is over."
@@ -110,14 +114,14 @@ def test_pre_approval_votes_do_not_count_without_proposal_row(
     )
     another = proposals.propose(proposal_input, draft)
     with pytest.raises(DatabaseError, match="Nobody has agreed to this beforehand"), transaction.atomic():
-        grant_from_pre_approval(another.question, active_pre_approval.question)
+        grant_from_pre_approval(another.approval_request, active_pre_approval.approval_request)
     assert {proposal.rollback.state, another.state} == {"awaiting_approval"}
 
 
 def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scenario: Any, watch: Watch) -> None:
     pre_approval = pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
-    approval_request = pre_approval.question
-    assert [slot.roles for slot in approval_request.seats.all()] == [["founder"], ["client-success-lead"]]
+    approval_request = pre_approval.approval_request
+    assert [slot.roles for slot in approval_request.slots.all()] == [["founder"], ["client-success-lead"]]
     with pytest.raises(ApplicationError, match="asked about this already"):
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     with pytest.raises(ForbiddenError):
@@ -160,9 +164,9 @@ def test_concurrent_revocation_blocks_start(calm_scenario: Any, watch: Watch, ac
 
 def test_concurrent_workers_propose_and_start_once(calm_scenario: Any, watch: Watch, active_pre_approval: Any) -> None:
     file_reports(calm_scenario)
-    Watch.objects.filter(pk=watch.pk).update(look_at=timezone.now() - timedelta(seconds=1))
+    Watch.objects.filter(pk=watch.pk).update(next_check_at=timezone.now() - timedelta(seconds=1))
     with race_pool(2) as pool:
         outcomes = pool.run_simultaneously(lambda: poll_watch(watch.pk), lambda: poll_watch(watch.pk))
     assert sorted(outcome.value for outcome in outcomes) == [False, True]
-    assert Proposal.objects.get().agreement == active_pre_approval
+    assert Proposal.objects.get().pre_approval == active_pre_approval
     assert Rollback.objects.get().state == "queued"

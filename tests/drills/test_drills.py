@@ -7,7 +7,7 @@ from datetime import date, timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.deployments import lifecycle as deployments
 from apps.drills import calendar_feed, lifecycle, reminders
 from apps.drills.models import Drill
@@ -123,10 +123,10 @@ def test_chat_is_reminded_once_of_upcoming_and_missed_drills(playbook, environme
     playbook.last_drilled_at = timezone.now() - timedelta(days=40)
     playbook.save()
     assert (reminders.send_reminders(), reminders.send_reminders()) == (1, 0)
-    assert "and was not" in Notice.objects.get().text
+    assert "and was not" in Notification.objects.get().text
     lifecycle.plan(playbook, by=ian, day=timezone.localdate() + timedelta(days=2), leader=ian)
     assert reminders.send_reminders() == 1
-    assert f"{ian.name} leads" in Notice.objects.latest("created_at").text
+    assert f"{ian.name} leads" in Notification.objects.latest("created_at").text
 
 
 def test_calendar_feed_works_until_revoked(playbook, ian, client):

@@ -115,7 +115,7 @@ def plan_changes_between_votes(trial: Trial) -> Evidence:
 
 
 def _cast_approval(rollback: Rollback, person: Person) -> None:
-    lifecycle.vote(rollback, by=person, decision="approve", plan_hash=rollback.question.content_hash)
+    lifecycle.vote(rollback, by=person, decision="approve", plan_hash=rollback.approval_request.content_hash)
 
 
 @register_scenario("expired-votes-count", ends="awaiting_approval")
@@ -127,7 +127,7 @@ def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     ):
         rollback = trial.stage.propose(build_playbook(CHAT_STEP))
     _cast_approval(rollback, trial.stage.ava)
-    rollback.question.refresh_from_db()
+    rollback.approval_request.refresh_from_db()
 
     def cast_last_vote() -> None:
         try:
@@ -141,7 +141,7 @@ def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     with transaction.atomic():
         Person.objects.select_for_update(no_key=True).get(pk=trial.stage.cleo.pk)
         thread.start()
-        time.sleep(max(0.0, rollback.question.expires_at.timestamp() + 0.1 - time.time()))
+        time.sleep(max(0.0, rollback.approval_request.expires_at.timestamp() + 0.1 - time.time()))
     thread.join(20)
     return trial.collect_evidence()
 

@@ -15,7 +15,7 @@ from typing import Any
 from django.db import connection
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle
@@ -57,9 +57,9 @@ class HistoryBuilder:
         self.question = self.create_approval()
         self.revisions: dict[str, Revision] = {}
 
-    def create_approval(self, *losses: str) -> Question:
+    def create_approval(self, *losses: str) -> ApprovalRequest:
         """Create a granted approval request that lists these losses."""
-        return Question.objects.create(
+        return ApprovalRequest.objects.create(
             organisation=self.organisation,
             kind="past",
             title="Past",
@@ -70,7 +70,7 @@ class HistoryBuilder:
             content_hash=HASH,
             state="granted",
             losses=list(losses),
-            asked_at=datetime(2026, 1, 1, tzinfo=UTC),
+            requested_at=datetime(2026, 1, 1, tzinfo=UTC),
             expires_at=datetime(2026, 1, 1, 1, tzinfo=UTC),
         )
 
@@ -102,7 +102,7 @@ class HistoryBuilder:
         took: float | None = 4,
         state: str = "succeeded",
         playbook: str = "back-again",
-        approval_request: Question | None = None,
+        approval_request: ApprovalRequest | None = None,
     ) -> Rollback:
         """Create a rollback approved `decided` minutes after the incident was declared."""
         approved_at = incident.declared_at + timedelta(minutes=decided)
@@ -118,7 +118,7 @@ class HistoryBuilder:
             requester=self.requester,
             plan=self.plan,
             plan_hash=HASH,
-            question=approval_request or self.question,
+            approval_request=approval_request or self.question,
             proposed_at=incident.declared_at,
             approved_at=approved_at,
             first_call_at=approved_at,

@@ -10,12 +10,12 @@ from django.test.utils import CaptureQueriesContext
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.deployments import lifecycle
-from apps.detection.models import Alarm
+from apps.detection.models import IncidentDetection
 from apps.metrics.aggregation import select_cases
 from apps.metrics.definitions import METRICS_BY_NAME
 from apps.metrics.report import build_report
 from apps.metrics.selection import Selection, resolve_period
-from apps.rollbacks.models import Stage
+from apps.rollbacks.models import FollowUpStage
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import InvalidInputError
 
@@ -84,7 +84,7 @@ def test_cases_without_data_are_excluded_from_metric(history):
 def test_rollback_with_failed_monitoring_stage_is_unsuccessful(history):
     for state in ("failed", "passed"):
         run = history.rollback(history.incident(MAY))
-        Stage.objects.create(
+        FollowUpStage.objects.create(
             organisation=history.organisation,
             rollback=run,
             position=1,
@@ -99,12 +99,13 @@ def test_rollback_with_failed_monitoring_stage_is_unsuccessful(history):
 def test_false_alert_rate_counts_only_alerts_with_verdict(history):
     for right in (True, False, None):
         incident = history.incident(MAY)
-        Alarm.objects.create(
-            organisation=history.organisation, incident=incident, told="Errors", severity="P1", right=right
+        IncidentDetection.objects.create(
+            organisation=history.organisation, incident=incident, description="Errors", severity="P1", confirmed=right
         )
     assert summarise(build_report(build_filter(history)).overall)["false"] == (50, 2)
     assert [
-        case.alarm.right for case in select_cases(build_filter(history), METRICS_BY_NAME["false"], missed_target=5)
+        case.detection.confirmed
+        for case in select_cases(build_filter(history), METRICS_BY_NAME["false"], missed_target=5)
     ] == [False]
 
 

@@ -11,7 +11,7 @@ import pytest
 from django.db import DatabaseError, transaction
 from markdown_it import MarkdownIt
 
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.incidents import corrections, notes, terms
 from apps.incidents.commitments import list_open_follow_ups
@@ -19,7 +19,7 @@ from apps.postmortems import evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.meeting import list_participants, render_calendar
-from apps.postmortems.models import Postmortem, Wording
+from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.public_version import render_public_document
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
@@ -123,13 +123,13 @@ def test_publishing_requires_peer_review_and_edits_reset_it(postmortem, ian, tom
 
 def test_revisions_are_immutable(postmortem):
     with pytest.raises(DatabaseError), transaction.atomic():
-        Wording.objects.filter(postmortem=postmortem).update(causes="Nothing happened")
+        PostmortemRevision.objects.filter(postmortem=postmortem).update(causes="Nothing happened")
 
 
 def test_timeline_accepts_only_events_of_its_incident(postmortem, ian):
-    declared_event = postmortem.latest_revision.chosen[0]
+    declared_event = postmortem.latest_revision.event_seqs[0]
     revision = lifecycle.revise(postmortem, by=ian, based_on=1, changes={"chosen": [declared_event]})
-    assert revision.chosen == [declared_event]
+    assert revision.event_seqs == [declared_event]
     with pytest.raises(InvalidInputError, match="does not belong"):
         lifecycle.revise(postmortem, by=ian, based_on=2, changes={"chosen": [999_999]})
 
@@ -141,7 +141,7 @@ def test_task_creates_follow_up_and_tracker_issue(postmortem, incident, ian, tom
         ("Check the key", "Tom Lead")
     ]
     assert delivery.deliver_due() == 1
-    issue = Notice.objects.get()
+    issue = Notification.objects.get()
     assert issue.external_url.startswith("https://linear.app/")
     assert [task.issue for task in follow_ups.list_tasks(incident)] == [issue]
     assert "- [ ] Check the key, Tom Lead, by " in export_markdown(incident, postmortem.latest_revision)

@@ -14,7 +14,7 @@ from django.test import Client
 
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.commitments import list_follow_ups
@@ -50,7 +50,7 @@ def task(slug, environment, incident, provider_simulators, ian) -> Item:
 
 def get_issue_key() -> str:
     """Return the issue's number or key, parsed from its URL."""
-    issue_url = Notice.objects.get().external_url
+    issue_url = Notification.objects.get().external_url
     return issue_url.partition("/issue/")[2].partition("/")[0] or issue_url.rpartition("/")[2]
 
 
@@ -89,7 +89,7 @@ def build_closed_webhook(slug: str) -> tuple[dict[str, Any], str]:
 
 
 def test_webhook_closes_task_immediately(slug, task, incident):
-    connection = Notice.objects.get().required_connection
+    connection = Notification.objects.get().required_connection
     payload, header = build_closed_webhook(slug)
     body = json.dumps(payload).encode()
     signature = hmac.new(WEBHOOK_SECRET.encode(), body, hashlib.sha256).hexdigest()
@@ -101,7 +101,7 @@ def test_webhook_closes_task_immediately(slug, task, incident):
     (event,) = Event.objects.filter(kind="checklist.item_closed_outside")
     assert event.text.startswith(f"{connection.name} says “")
     (follow_up,) = [entry for entry in list_follow_ups(incident) if entry.title == "Check the key"]
-    assert (follow_up.completed_at, follow_up.evidence) == (event.occurred_at, Notice.objects.get().external_url)
+    assert (follow_up.completed_at, follow_up.evidence) == (event.occurred_at, Notification.objects.get().external_url)
 
 
 def test_polling_detects_closed_issue(slug, task, provider_simulators):
@@ -131,7 +131,7 @@ def test_reopened_task_ignores_earlier_tracker_close(slug, task, ian, provider_s
 
 
 def test_webhook_for_unrelated_issue_is_ignored(task, slug):
-    connection = Notice.objects.get().required_connection
+    connection = Notification.objects.get().required_connection
     payload, _ = build_closed_webhook(slug)
     if slug == "github":
         payload["repository"]["full_name"] = "motion-mavericks/website"

@@ -76,7 +76,7 @@ def test_firing_and_resolved_alerts_are_each_accepted_once(db: None, simulators:
     ]
     assert [response.status_code for response in responses] == [200] * 5
     assert [response.json()["taken"] for response in responses] == [True, False, False, True, False]
-    assert list(Delivery.objects.order_by("taken_at").values_list("event", flat=True)) == ["firing", "resolved"]
+    assert list(Delivery.objects.order_by("processed_at").values_list("event", flat=True)) == ["firing", "resolved"]
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana", "datadog"])
@@ -99,7 +99,7 @@ def test_datadog_trigger_and_recovery_are_each_recorded_once(db: None) -> None:
     for transition in ("Triggered", "Recovered", "Recovered"):
         body = json.dumps({"transition": transition, "cycle": "4711"}).encode()
         send_webhook(connection, body, bearer_headers())
-    assert list(Delivery.objects.order_by("taken_at").values_list("event", flat=True)) == ["Triggered", "Recovered"]
+    assert list(Delivery.objects.order_by("processed_at").values_list("event", flat=True)) == ["Triggered", "Recovered"]
 
 
 def test_grafana_timestamped_signature_is_verified(db: None, simulators: Simulators) -> None:

@@ -47,12 +47,12 @@ def create_connection(team: Organisation, by: Person, **overrides: object) -> Co
 def test_credentials_are_encrypted_and_bound_to_their_connection(team: Organisation, ada: Person) -> None:
     connection = create_connection(team, ada)
 
-    assert SECRET not in connection.sealed_credentials
+    assert SECRET not in connection.encrypted_credentials
     access = credentials.load_config(connection)
     assert access.credentials == {"token": SECRET}
     assert (access.settings, access.name) == ({"project_id": "prj_1"}, "Vercel portal")
     other = create_connection(team, ada, name="Other")
-    other.sealed_credentials = connection.sealed_credentials
+    other.encrypted_credentials = connection.encrypted_credentials
     with pytest.raises(Exception, match="belong to another connection"):
         credentials.load_config(other)
 

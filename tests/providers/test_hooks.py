@@ -315,7 +315,7 @@ def test_provider_without_webhook_has_no_secret_field(db: None, slug: str) -> No
 
 def test_webhook_secret_is_encrypted_and_optional(db: None) -> None:
     connection = create_connection()
-    assert SECRET not in connection.sealed_credentials
+    assert SECRET not in connection.encrypted_credentials
     connection = lifecycle.replace_credentials(connection, by=SYSTEM, credentials={"token": "t"})
     assert send_webhook(connection).status_code == 401
     with pytest.raises(InvalidInputError):

@@ -98,7 +98,7 @@ def test_stakeholder_cannot_run_check(team: Organisation, connection: Connection
 
 
 def test_undecryptable_credentials_give_unknown_result(team: Organisation, connection: Connection) -> None:
-    Connection.objects.filter(pk=connection.pk).update(sealed_credentials="v1.broken")
+    Connection.objects.filter(pk=connection.pk).update(encrypted_credentials="v1.broken")
     assert post_check(team, connection, RATE_CHECK).json()["holds"] is None
 
 

@@ -80,7 +80,7 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
         call_command("reseal")
     assert exc_info.value.code == 1
     assert f"No key opens the connection “{connection.name}”" in capsys.readouterr().err
-    assert Connection.objects.get(pk=connection.pk).sealed_credentials == connection.sealed_credentials
+    assert Connection.objects.get(pk=connection.pk).encrypted_credentials == connection.encrypted_credentials
     levels, texts = zip(*list_key_findings(), strict=True)
     assert set(levels) == {doctor.ERROR}
     assert (
@@ -90,5 +90,7 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
 
 def test_credentials_of_another_connection_count_as_undecryptable(settings: Any) -> None:
     connection, _ = create_encrypted_secrets(OLD, settings)
-    Connection.objects.filter(pk=connection.pk).update(sealed_credentials=credentials.encrypt({}, "connection:another"))
+    Connection.objects.filter(pk=connection.pk).update(
+        encrypted_credentials=credentials.encrypt({}, "connection:another")
+    )
     assert len(key_rotation.get_key_usage().lost) == 1

@@ -111,6 +111,7 @@ def describe_settings() -> list[str]:
 def describe_stored_names() -> dict[str, list[str]]:
     """Return the names that look internal but are stored in the database or in queued broker messages."""
     from apps.approvals.requests.handlers import DECISION_HANDLERS
+    from apps.timeline.audit_log import get_subject_kind
     from apps.timeline.event_kinds import EVENT_KINDS
     from rollback_portal.celery import app as celery_app
 
@@ -123,9 +124,9 @@ def describe_stored_names() -> dict[str, list[str]]:
         "approval_request_kinds": sorted(DECISION_HANDLERS),
         "celery_tasks": sorted(name for name in celery_app.tasks if not name.startswith("celery.")),
         "event_kinds": sorted(EVENT_KINDS),
-        # Events and approval requests store `model_name`. Pairing it with the table also detects swapped names.
+        # Events and approval requests store the subject kind. Pairing it with the table also detects swapped names.
         "subject_kinds": sorted(
-            f"{model._meta.model_name} ({model._meta.db_table})" for model in models if not model._meta.auto_created
+            f"{get_subject_kind(model)} ({model._meta.db_table})" for model in models if not model._meta.auto_created
         ),
         "tables": sorted({model._meta.db_table for model in models}),
     }

@@ -86,7 +86,7 @@ class Scenario:
 
     def start(self, rollback: Rollback) -> Rollback:
         """Start a rollback that needs only rae's own approval."""
-        approval_request = rollback.question
+        approval_request = rollback.approval_request
         lifecycle.vote(
             rollback,
             by=self.rae,
@@ -102,14 +102,14 @@ class Scenario:
         """Approve the rollback as both ava and cleo."""
         rollback.refresh_from_db()
         for person in (self.ava, self.cleo):
-            losses = rollback.question.losses
+            losses = rollback.approval_request.losses
             lifecycle.vote(
                 rollback,
                 by=person,
                 decision="approve",
                 plan_hash=rollback.plan_hash,
                 accepts=losses,
-                confirm=rollback.question.confirm,
+                confirm=rollback.approval_request.confirm,
             )
         rollback.refresh_from_db()
         return rollback

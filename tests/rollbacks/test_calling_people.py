@@ -8,7 +8,7 @@ from typing import Any
 from django.core import mail
 from django.utils import timezone
 
-from apps.communications.models import ChatGroup, Notice
+from apps.communications.models import ChatGroup, Notification
 from apps.communications.notifications import delivery, run_notifications, stopped_runs
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
@@ -31,7 +31,7 @@ steps:
 
 def list_chat_messages(reason_prefix: str) -> list[str]:
     """Return the chat channel messages whose reason has this prefix, excluding direct messages."""
-    notices = Notice.objects.filter(reason__startswith=reason_prefix, connection__provider="slack")
+    notices = Notification.objects.filter(reason__startswith=reason_prefix, connection__provider="slack")
     return list(notices.order_by("created_at").values_list("text", flat=True))
 
 
@@ -45,7 +45,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     assert "“maintenance” is on. Visitors get the maintenance page until the run goes on." in first_message
     assert "Step 2 of 3, by hand: Look at the data" in first_message
     assert f"/rollbacks/{rollback.pk}/steps/2/" in first_message
-    assert Notice.objects.filter(connection__provider="pagerduty").count() == 1, "a pager repeats by itself"
+    assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, "a pager repeats by itself"
     delivery.deliver_due()
     assert scenario.rae.email in {email for message in mail.outbox for email in message.to}
     requests.request_adoption(rollback, 2, by=scenario.rae, reason="Compared", evidence="The newest 20 rows")
@@ -96,7 +96,7 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
         True,
         0,
     )
-    mail = Notice.objects.get(connection=resend, reason__startswith="ended:")
+    mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
     assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", scenario.rae)
     assert "Live now: v2.30.4." in mail.text
     assert "Done: step 1." in mail.text

@@ -85,14 +85,16 @@ def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, fai
 
 
 def test_steps_that_never_ran_lose_no_data(scenario: Scenario, failed: Rollback) -> None:
-    assert "Cached links" in failed.question.losses
+    assert "Cached links" in failed.approval_request.losses
     assert (logged_loss(failed), list_data_losses(scenario.incident), loss_metric(scenario)) == ("none", [], (0, 1))
 
 
 def test_a_failed_run_reports_the_loss_of_a_step_that_ran(scenario: Scenario) -> None:
     run = scenario.run(start(scenario, CACHE, FAILING_CHECK % "halt", MANUAL))
     assert run.state == "failed"
-    assert list_data_losses(scenario.incident) == [loss for loss in run.question.losses if loss != "Recent orders"]
+    assert list_data_losses(scenario.incident) == [
+        loss for loss in run.approval_request.losses if loss != "Recent orders"
+    ]
     assert (logged_loss(run), loss_metric(scenario)) == ("; ".join(list_data_losses(scenario.incident)), (1, 1))
 
 

@@ -77,7 +77,7 @@ def test_clock_skew_on_one_machine_does_not_block_others(scenario: Scenario) -> 
     scenario.environment.refresh_from_db()
     assert host_polling.poll_now(scenario.environment).live == scenario.good
     for timestamp in (
-        scenario.environment.look_at,
+        scenario.environment.next_poll_at,
         scenario.environment.probes.get().next_at,
         ProbeRound.objects.get().at,
     ):

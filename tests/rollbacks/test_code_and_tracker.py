@@ -75,7 +75,7 @@ def theo(scenario: Scenario) -> Person:
 
 def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
     """Approve the plan, accepting all losses."""
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     lifecycle.vote(
         rollback,
         by=person,
@@ -125,12 +125,12 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     hosted.clear_cache()
     live = host_polling.poll_now(github_scenario.environment).live
     assert live is not None
-    assert (live.version, live.found) == ("v2.30.5", True), "a new build of the code without the release"
+    assert (live.version, live.discovered) == ("v2.30.5", True), "a new build of the code without the release"
     event = Event.objects.filter(kind__startswith="deployment.").latest("id")
     assert f"{rollback.reference} may have done it" in event.text
     assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
-    assert bad.taken_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
+    assert bad.rolled_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
 
 
 @pytest.mark.parametrize(("host", "tracker"), [("gitlab", "jira"), ("github", "github")])
@@ -157,8 +157,8 @@ def test_forced_reset_requires_loss_approval_and_keeps_backup_branch(github_scen
     preview = plan["steps"][1]["airlock"][""]
     assert preview["loses"].startswith("4 commits of main after 4be02aa")
     assert preview["safety_copy"].startswith("The branch kept-by-rollback-portal/main-9c41e7decc90")
-    assert rollback.question.confirm == "portal"
-    assert rollback.question.right == "approve_destruction"
+    assert rollback.approval_request.confirm == "portal"
+    assert rollback.approval_request.required_permission == "approve_destruction"
     rollback = github_scenario.run(approve_with_losses(rollback, theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
     repository = get_repository(github_scenario)

@@ -12,7 +12,7 @@ import pytest
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Role
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle, proposals
@@ -41,7 +41,7 @@ def test_vote_racing_with_replan_is_void_or_stale(
     """A vote that precedes the replan is voided; one that follows it is stale."""
     proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
     for round_number in range(ROUNDS):
-        old_request_id = proposed_rollback.question_id
+        old_request_id = proposed_rollback.approval_request_id
         new_draft = replace(draft, canonical=draft.canonical + b" " * (round_number + 1))
         vote_outcome, replan_outcome = racer_pool.run_interleaved(
             round_number,
@@ -50,12 +50,12 @@ def test_vote_racing_with_replan_is_void_or_stale(
         )
         assert replan_outcome
         assert collect_error_codes([vote_outcome]) <= {"stale_plan", "decided"}
-        proposed_rollback = Rollback.objects.select_related("question").get(pk=proposed_rollback.pk)
-        assert proposed_rollback.question_id != old_request_id
-        assert proposed_rollback.question.content_hash == proposed_rollback.plan_hash
-        assert not proposed_rollback.question.votes.exists()
-        assert Vote.objects.filter(question_id=old_request_id).count() == int(bool(vote_outcome))
-        assert Question.objects.get(pk=old_request_id).state == "void"
+        proposed_rollback = Rollback.objects.select_related("approval_request").get(pk=proposed_rollback.pk)
+        assert proposed_rollback.approval_request_id != old_request_id
+        assert proposed_rollback.approval_request.content_hash == proposed_rollback.plan_hash
+        assert not proposed_rollback.approval_request.votes.exists()
+        assert Vote.objects.filter(approval_request_id=old_request_id).count() == int(bool(vote_outcome))
+        assert ApprovalRequest.objects.get(pk=old_request_id).state == "void"
 
 
 def test_final_vote_racing_with_replan_starts_only_approved_plan(
@@ -74,8 +74,8 @@ def test_final_vote_racing_with_replan_starts_only_approved_plan(
             partial(proposals.replan, rollback, round_input, new_draft),
         )
         assert [bool(vote_outcome), bool(replan_outcome)] in ([True, False], [False, True])
-        rollback = Rollback.objects.select_related("question", "plan").get(pk=rollback.pk)
-        votes = rollback.question.votes.filter(content_hash=rollback.plan.hash).exclude(consumed_at=None)
+        rollback = Rollback.objects.select_related("approval_request", "plan").get(pk=rollback.pk)
+        votes = rollback.approval_request.votes.filter(content_hash=rollback.plan.hash).exclude(consumed_at=None)
         assert (rollback.state, votes.count()) == (("queued", 2) if vote_outcome else ("awaiting_approval", 0))
         force_state(rollback, "cancelled")
 
@@ -87,19 +87,19 @@ def test_vote_racing_with_expiry_has_one_outcome(
         rollback = clone_rollback(
             proposed_rollback, 100 + round_number, {"all_of": ["founder"]}, expires_minutes=0.03 / 60
         )
-        expires_at = rollback.question.expires_at
+        expires_at = rollback.approval_request.expires_at
         offset = timedelta(microseconds=400 * (round_number - ROUNDS // 2))
         vote_outcome, expiry_outcome = racer_pool.run_simultaneously(
             partial(run_at, expires_at + offset, make_approve_action(rollback, scenario.ava)),
             partial(run_at, expires_at, expiry.process_deadlines),
         )
         expiry.process_deadlines()
-        rollback = Rollback.objects.select_related("question").get(pk=rollback.pk)
-        final_state = (rollback.state, rollback.question.state, rollback.question.votes.count())
+        rollback = Rollback.objects.select_related("approval_request").get(pk=rollback.pk)
+        final_state = (rollback.state, rollback.approval_request.state, rollback.approval_request.votes.count())
         assert final_state == (("queued", "granted", 1) if vote_outcome else ("expired", "expired", 0))
         assert collect_error_codes([vote_outcome]) <= {"expired", "decided", "RG009", "RG018"}
         if vote_outcome:
-            assert rollback.question.votes.get().consumed_at < expires_at
+            assert rollback.approval_request.votes.get().consumed_at < expires_at
             force_state(rollback, "cancelled")
 
 
@@ -118,10 +118,14 @@ def test_vote_and_concurrent_action_do_not_deadlock(
         "plan again": partial(proposals.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
     }
     vote_outcome, _ = racer_pool.run_overlapping(
-        partial(Question.objects.select_for_update().get, pk=rollback.question_id),
+        partial(ApprovalRequest.objects.select_for_update().get, pk=rollback.approval_request_id),
         actions[action],
         partial(
-            questions.vote, rollback.question, by=scenario.cleo, decision="approve", content_hash=rollback.plan_hash
+            questions.vote,
+            rollback.approval_request,
+            by=scenario.cleo,
+            decision="approve",
+            content_hash=rollback.plan_hash,
         ),
     )
     assert vote_outcome

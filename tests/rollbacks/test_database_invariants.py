@@ -71,7 +71,7 @@ def test_run_cannot_be_queued_without_all_approvals(scenario: Any) -> None:
 def test_vote_does_not_count_after_role_is_revoked(scenario: Any) -> None:
     rollback = scenario.propose()
     lifecycle.vote(rollback, by=scenario.ava, decision="approve", plan_hash=rollback.plan_hash)
-    scenario.ava.holdings.all().delete()
+    scenario.ava.role_assignments.all().delete()
     lifecycle.vote(rollback, by=scenario.cleo, decision="approve", plan_hash=rollback.plan_hash)
     rollback.refresh_from_db()
     assert rollback.state == "awaiting_approval"
@@ -244,7 +244,7 @@ def test_concurrent_final_votes_start_run_once(scenario: Any) -> None:
             outcomes = list(pool.map(cast, [scenario.ava, scenario.cleo] * 4))
         rollback.refresh_from_db()
         assert rollback.state == "queued", outcomes
-        assert rollback.question.votes.count() == 2
+        assert rollback.approval_request.votes.count() == 2
         approved_events = Event.objects.filter(kind="rollback.approved", subject_id=str(rollback.pk))
         assert approved_events.count() == 1
         lifecycle.cancel(rollback, by=scenario.rae, reason="next round")
@@ -275,4 +275,4 @@ def test_person_with_both_roles_fills_only_one_approver_slot(scenario: Any) -> N
     lifecycle.vote(rollback, by=dual_role_person, decision="approve", plan_hash=rollback.plan_hash)
     rollback.refresh_from_db()
     assert rollback.state == "awaiting_approval"
-    assert rollback.question.votes.count() == 1
+    assert rollback.approval_request.votes.count() == 1

@@ -60,7 +60,7 @@ def theo(scenario: Scenario) -> Person:
 
 def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
     """Approve the plan, accepting all losses."""
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     lifecycle.vote(
         rollback,
         by=person,

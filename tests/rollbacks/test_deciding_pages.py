@@ -9,7 +9,7 @@ import pytest
 from django.utils import timezone
 
 from apps.approvals.requests.reminders import remind
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
@@ -52,7 +52,7 @@ def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, 
     assert "The background worker is not running." not in refreshed_page
     assert "data-approve" in refreshed_page
     assert browser.get(f"{path}workers/?were=1").status_code == 204
-    Worker.objects.update(beat_at=timezone.now() - timezone.timedelta(minutes=1))
+    Worker.objects.update(heartbeat_at=timezone.now() - timezone.timedelta(minutes=1))
     assert "The background worker is not running." in browser.get(f"{path}workers/?were=1").content.decode()
 
 
@@ -62,14 +62,16 @@ def test_a_vote_counts_even_while_no_worker_is_alive(scenario: Scenario, pending
 
 
 def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rollback: Rollback) -> None:
-    Notice.objects.all().delete()
+    Notification.objects.all().delete()
     browser, path = sign_in(scenario.rae), f"/rollbacks/{pending_rollback.pk}/"
     assert 'form="ask-again"' in browser.get(path).content.decode()
-    reminders_url = f"/approvals/{pending_rollback.question_id}/reminders/"
+    reminders_url = f"/approvals/{pending_rollback.approval_request_id}/reminders/"
     assert browser.post(reminders_url, {"seat": "1"})["Location"] == path
-    event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.question_id))
+    event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.approval_request_id))
     assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
-    reminders = Notice.objects.filter(reason=f"asked-again:{event.pk}", text__contains="Founder: approve or reject by")
+    reminders = Notification.objects.filter(
+        reason=f"asked-again:{event.pk}", text__contains="Founder: approve or reject by"
+    )
     assert reminders.filter(person=None).count() == 1, "once in the channel, and once to each person alone"
     page = browser.get(path).content.decode()
     assert "· reminded <" in page
@@ -80,7 +82,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
 
 
 def test_api_reminders_follow_same_rules(scenario: Scenario, pending_rollback: Rollback) -> None:
-    path = f"/api/v1/approvals/{pending_rollback.question_id}/reminders"
+    path = f"/api/v1/approvals/{pending_rollback.approval_request_id}/reminders"
     response = make_api_client(scenario.rae).post(path, {}, content_type="application/json")
     assert (response.status_code, response.json()["missing"]) == (201, "Founder and Client Success Lead")
     second_response = make_api_client(scenario.ava).post(path, {}, content_type="application/json")
@@ -94,7 +96,7 @@ def test_reminder_is_rejected_after_approval(scenario: Scenario, pending_rollbac
 
     scenario.approve(pending_rollback)
     with pytest.raises(ApplicationError, match="is closed"):
-        remind(pending_rollback.question, by=scenario.rae)
+        remind(pending_rollback.approval_request, by=scenario.rae)
 
 
 def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:

@@ -81,8 +81,8 @@ def approve_with_losses(rollback: Rollback, person: Person) -> None:
         by=person,
         decision="approve",
         plan_hash=rollback.plan_hash,
-        accepts=rollback.question.losses,
-        confirm=rollback.question.confirm,
+        accepts=rollback.approval_request.losses,
+        confirm=rollback.approval_request.confirm,
     )
 
 
@@ -97,8 +97,8 @@ def test_plan_includes_loss_time_window_and_safety_copy(scenario: Scenario, vend
             "lost_until": "2026-03-01T03:00:00+00:00",
         }
     }
-    assert plan["losses"] == [LOSS_MESSAGE] == rollback.question.losses
-    assert rollback.question.confirm == "portal"
+    assert plan["losses"] == [LOSS_MESSAGE] == rollback.approval_request.losses
+    assert rollback.approval_request.confirm == "portal"
 
 
 def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
@@ -149,7 +149,7 @@ def test_approval_requires_accepted_losses_and_typed_name(scenario: Scenario, ve
     ):
         with pytest.raises(ApplicationError):
             lifecycle.vote(rollback, by=theo, decision="approve", plan_hash=rollback.plan_hash, **vote_kwargs)
-    assert not rollback.question.votes.exists()
+    assert not rollback.approval_request.votes.exists()
 
 
 def test_production_restore_requires_restore_permission(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
@@ -253,7 +253,7 @@ def test_cancellation_waits_for_uninterruptible_step(
 def test_timed_out_restore_needs_operator_and_shows_vendor_support(
     scenario: Scenario, vendor: FakeVendor, running_restore: Rollback
 ) -> None:
-    running_restore.steps.update(gives_up_seconds=1)
+    running_restore.steps.update(timeout_seconds=1)
     Rollback.objects.filter(pk=running_restore.pk).update(decisions=running_restore.decisions + 1)
     rollback = scenario.run(running_restore)
     assert rollback.state == "needs_operator"
@@ -269,8 +269,8 @@ def test_timed_out_restore_needs_operator_and_shows_vendor_support(
 def test_destructive_action_requires_typed_name(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     text = RESTORE_PLAYBOOK.replace('database.restore, with: {point: "2026-03-01T02:15:00Z"}', "cache.flush")
     rollback = scenario.propose(text)
-    assert rollback.question.confirm == "portal"
-    assert [loss.startswith("All ") for loss in rollback.question.losses] == [True], "the airlock's own count"
+    assert rollback.approval_request.confirm == "portal"
+    assert [loss.startswith("All ") for loss in rollback.approval_request.losses] == [True], "the airlock's own count"
 
 
 DESTRUCTIVE_ACTIONS = [

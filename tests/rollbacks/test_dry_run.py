@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.playbooks import lifecycle
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.models import Attempt, Plan
@@ -23,7 +23,7 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     finished_run = scenario.run(scenario.approve(scenario.propose()))
     hanna = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     draft = lifecycle.create_draft(scenario.organisation, by=hanna, content=DRAFT_PLAYBOOK)
-    initial_counts = (Plan.objects.count(), Question.objects.count(), Attempt.objects.count())
+    initial_counts = (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
     trial = dry_run.simulate(draft, scenario.incident, by=hanna)
     assert trial.error == ""
     assert [row["name"] for row in trial.rows] == [step.name for step in finished_run.steps.all()]
@@ -52,7 +52,7 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
         "now": [{"state": "passed", "text": steps["The portal answers"]["now"][0]["text"]}],
     }
     assert steps["Tell the team"]["would"] == "Slack would be sent the message above."
-    assert initial_counts == (Plan.objects.count(), Question.objects.count(), Attempt.objects.count())
+    assert initial_counts == (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
 
 
 def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:

@@ -72,7 +72,7 @@ def test_staging_freeze_blocks_production_only_on_shared_resources(scenario: Sce
     )
     switch = FreezeSwitch.objects.get(environment=scenario.environment)
     assert not switch.frozen
-    assert str(shared_connection.pk) in switch.held
+    assert str(shared_connection.pk) in switch.frozen_connections
     assert scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING))).state == "succeeded"
 
 

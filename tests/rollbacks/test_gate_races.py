@@ -14,7 +14,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests.expiry import process_deadlines
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.rollbacks import events, lifecycle
@@ -96,7 +96,7 @@ def test_step_approval_racing_with_closure_has_one_outcome(
     approval_request = get_step_approval_request(rollback)
     vote(approval_request, tess)
     second_approver = PersonFactory(organisation=scenario.organisation, name="Rita", roles=["reliability-partner"])
-    first_vote = Vote.objects.get(question=approval_request, person=tess)
+    first_vote = Vote.objects.get(approval_request=approval_request, person=tess)
     if rival == "end of the time":
         expire_now(approval_request)
     competing_actions = {
@@ -109,7 +109,7 @@ def test_step_approval_racing_with_closure_has_one_outcome(
     process_deadlines()  # the first call may have skipped the row while the vote locked it
     approval_request.refresh_from_db()
     step = Step.objects.get(rollback=rollback, position=2)
-    approve_votes = Vote.objects.filter(question=approval_request, decision="approve")
+    approve_votes = Vote.objects.filter(approval_request=approval_request, decision="approve")
     if step.agreement == "granted":
         assert approval_request.state == "granted"
         assert approve_votes.filter(consumed_at__isnull=False).count() == 2
@@ -156,8 +156,8 @@ def test_concurrent_workers_create_one_approval_request(scenario: Scenario, tess
             step_approvals.request_approval(leased_run, 2)
 
     racer_pool.run_simultaneously(*[request_approval] * RACER_COUNT)
-    assert Question.objects.filter(kind="rollback.step", state="open").count() == 1
-    assert Question.objects.filter(kind="rollback.step").count() == 2
+    assert ApprovalRequest.objects.filter(kind="rollback.step", state="open").count() == 1
+    assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 2
 
 
 def _force_cancel(stage: Scenario, rollback: Rollback) -> None:

@@ -10,7 +10,7 @@ from django.db import DatabaseError, connection, transaction
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.expiry import process_deadlines
 from apps.rollbacks import lifecycle
@@ -77,13 +77,15 @@ def run_to_gate(stage: Scenario, text: str = GATED_PLAYBOOK) -> Rollback:
     return stage.run(stage.approve(stage.propose(text)), until=is_awaiting_step_approval)
 
 
-def get_step_approval_request(rollback: Rollback, position: int = 2) -> Question:
-    approval_request = Step.objects.select_related("question").get(rollback=rollback, position=position).question
+def get_step_approval_request(rollback: Rollback, position: int = 2) -> ApprovalRequest:
+    approval_request = (
+        Step.objects.select_related("approval_request").get(rollback=rollback, position=position).approval_request
+    )
     assert approval_request is not None
     return approval_request
 
 
-def vote(approval_request: Question, by: Person, decision: str = "approve", note: str = "") -> None:
+def vote(approval_request: ApprovalRequest, by: Person, decision: str = "approve", note: str = "") -> None:
     """Cast a vote with the content hash, accepted losses and confirmation filled in."""
     questions.vote(
         approval_request,
@@ -175,7 +177,7 @@ def test_expired_step_approval_needs_operator(scenario: Scenario) -> None:
     assert count_attempts(rollback) == 0
 
 
-def expire_now(approval_request: Question) -> None:
+def expire_now(approval_request: ApprovalRequest) -> None:
     """Expire an approval request, with the table's guard triggers disabled."""
     with triggers_disabled("approvals_question") as cursor:
         cursor.execute(
@@ -267,7 +269,7 @@ def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, te
         organisation=scenario.organisation,
         name="Deleting needs a lead",
         kinds=["rollback.step"],
-        demand={"all_of": ["technical-lead"]},
+        required_approvers={"all_of": ["technical-lead"]},
     )
     rollback = run_to_gate(scenario, ungated_playbook)
     assert rollback.steps.get(position=1).agreement == ""
@@ -277,7 +279,9 @@ def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, te
 
 def test_catch_all_rule_adds_no_step_approval(scenario: Scenario) -> None:
     ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are made anew]")
-    Rule.objects.create(organisation=scenario.organisation, name="Always", kinds=[], demand={"all_of": ["founder"]})
+    Rule.objects.create(
+        organisation=scenario.organisation, name="Always", kinds=[], required_approvers={"all_of": ["founder"]}
+    )
     rollback = scenario.propose(ungated_playbook)
     assert [step.agreement for step in rollback.steps.all()] == ["", ""]
 
@@ -342,7 +346,7 @@ def test_forged_approval_does_not_allow_intent(scenario: Scenario, forgery: str)
     step = rollback.steps.get(position=2)
     force_step_running(rollback)
     with triggers_disabled("approvals_question", "rollbacks_step") as cursor:
-        cursor.execute(FORGED_APPROVAL_SQL[forgery], {"question": step.question_id, "step": step.pk})
+        cursor.execute(FORGED_APPROVAL_SQL[forgery], {"question": step.approval_request_id, "step": step.pk})
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(rollback)
     assert get_sqlstate(exc_info) == "RG009"
@@ -401,10 +405,10 @@ def test_worker_crash_while_requesting_approval_leaves_no_request(
         patch.setattr("apps.rollbacks.engine.step_approvals.update", _crash)
         with pytest.raises(WorkerKilledError):
             scenario.run(rollback, until=is_awaiting_step_approval)
-    assert not Question.objects.filter(kind="rollback.step").exists()
+    assert not ApprovalRequest.objects.filter(kind="rollback.step").exists()
     _expire_lease(rollback)
     rollback = scenario.run(rollback, until=is_awaiting_step_approval)
-    assert Question.objects.filter(kind="rollback.step").count() == 1
+    assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 1
 
 
 def test_worker_crash_after_requesting_approval_leaves_one_request(
@@ -417,7 +421,7 @@ def test_worker_crash_after_requesting_approval_leaves_one_request(
             scenario.run(rollback, until=is_awaiting_step_approval)
     _expire_lease(rollback)
     rollback = scenario.run(rollback, until=is_awaiting_step_approval)
-    assert Question.objects.filter(kind="rollback.step").count() == 1
+    assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 1
     vote(get_step_approval_request(rollback), tess)
     assert scenario.run(rollback).state == "succeeded"
 

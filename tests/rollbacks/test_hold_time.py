@@ -92,10 +92,10 @@ def backdate_hold(rollback: Rollback, minutes: float) -> None:
     """Backdate the start of the hold and make the run due now."""
     step = Step.objects.get(rollback=rollback, position=1)
     elapsed = timedelta(minutes=minutes)
-    since = datetime.fromisoformat(step.holding["since"]) - elapsed
-    step.holding = {**step.holding, "since": since.isoformat()}
+    since = datetime.fromisoformat(step.hold_progress["since"]) - elapsed
+    step.hold_progress = {**step.hold_progress, "since": since.isoformat()}
     assert step.started_at
-    Step.objects.filter(pk=step.pk).update(holding=step.holding, started_at=step.started_at - elapsed)
+    Step.objects.filter(pk=step.pk).update(hold_progress=step.hold_progress, started_at=step.started_at - elapsed)
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=database_now())
 
 
@@ -123,7 +123,7 @@ def test_interruption_resets_hold_time_and_is_logged(scenario: Scenario) -> None
     event = Event.objects.get(kind="rollback.holding_interrupted")
     assert event.details["held"] == "5 min"
     step = rollback.steps.get(position=1)
-    assert (step.state, step.holding["since"]) == ("running", None)
+    assert (step.state, step.hold_progress["since"]) == ("running", None)
 
 
 def test_hold_can_be_skipped_with_approved_reason(scenario: Scenario) -> None:

@@ -17,7 +17,7 @@ from django.db import connection
 from django.test import override_settings
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests import self_approval
 from apps.approvals.voters.voters import list_open_slots
@@ -135,7 +135,7 @@ def get_role_holder(organisation: Organisation, role: str) -> Person:
     return Person.objects.get(organisation=organisation, user__email=f"{role}@{organisation.slug}.example")
 
 
-def approve_all(approval_request: Question) -> None:
+def approve_all(approval_request: ApprovalRequest) -> None:
     """Cast every required approval, accepting all losses."""
     while open_slots := list_open_slots(approval_request):
         staffed_roles = [
@@ -156,7 +156,7 @@ def approve_all(approval_request: Question) -> None:
 
 def start_as_requester(rollback: Rollback) -> None:
     """Start a rollback that needs no other approver, accepting all losses."""
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     run_lifecycle.vote(
         rollback,
         by=approval_request.requester,
@@ -176,8 +176,8 @@ def run_to_completion(rollback: Rollback, case: PlaybookCase, world: Simulators)
         if rollback.state == "needs_operator" and step and step.kind == "human":
             case.manual_steps.get(step.name, lambda outside: None)(world)
             requests.request_adoption(rollback, step.position, by=rollback.requester, reason="Done", evidence="Seen")
-        elif rollback.state == "running" and step and step.agreement == "asked" and step.question:
-            approve_all(step.question)
+        elif rollback.state == "running" and step and step.agreement == "asked" and step.approval_request:
+            approve_all(step.approval_request)
         elif rollback.state not in {"queued", "running"}:
             return rollback
         skip_wait(rollback, world)
@@ -192,13 +192,15 @@ def skip_wait(rollback: Rollback, world: Simulators) -> None:
         return
     skipped_time = max(rollback.wake_at - database_now(), timedelta())
     for step in rollback.steps.filter(state__in=["running", "verifying"]):
-        skipped_time = max(skipped_time, timedelta(seconds=step.usual_seconds / 3))
-        if step.holding:
-            skipped_time = timedelta(seconds=step.holding["needed_seconds"] if step.holding["since"] else 60)
+        skipped_time = max(skipped_time, timedelta(seconds=step.typical_seconds / 3))
+        if step.hold_progress:
+            skipped_time = timedelta(
+                seconds=step.hold_progress["needed_seconds"] if step.hold_progress["since"] else 60
+            )
     backdate_run(rollback, skipped_time)
-    for step in rollback.steps.filter(holding__isnull=False):  # simulate continuous polling
-        step.holding["looked_at"] = database_now().isoformat()
-        step.save(update_fields=["holding"])
+    for step in rollback.steps.filter(hold_progress__isnull=False):  # simulate continuous polling
+        step.hold_progress["looked_at"] = database_now().isoformat()
+        step.save(update_fields=["hold_progress"])
     world.advance(skipped_time.total_seconds())
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=database_now())
 
@@ -221,10 +223,10 @@ def test_built_in_playbook_produces_expected_state(
     environment = environment_factory(case)
     case.setup(world, environment)
     rollback = propose(case, environment)
-    if self_approval.needs_no_approvers(rollback.question):
+    if self_approval.needs_no_approvers(rollback.approval_request):
         start_as_requester(rollback)
     elif rollback.state == "awaiting_approval":
-        approve_all(rollback.question)
+        approve_all(rollback.approval_request)
     rollback = run_to_completion(rollback, case, world)
     step_states = [(step.name, step.state, step.message) for step in rollback.steps.order_by("position")]
     assert rollback.state == "succeeded", (rollback.reason, step_states)
@@ -270,7 +272,7 @@ def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simul
     rollback = proposals.propose(
         *proposals.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
     )
-    approve_all(rollback.question)
+    approve_all(rollback.approval_request)
     assert run_to_completion(rollback, case, world).state == "succeeded"
     assert drills.close(drill, by=leader, outcome="worked", lessons="None").state == "held"
 

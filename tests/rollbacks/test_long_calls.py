@@ -66,7 +66,7 @@ def slow_rollback(scenario: Scenario, tmp_path: Path, settings: Any, monkeypatch
     )
     theo: Person = PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
     rollback = scenario.propose(MIGRATE_PLAYBOOK)
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     lifecycle.vote(
         rollback,
         by=theo,

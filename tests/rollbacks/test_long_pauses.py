@@ -10,7 +10,7 @@ import time_machine
 from django.db import DatabaseError, transaction
 from django.utils import timezone
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Attempt, Rollback
@@ -27,7 +27,7 @@ def backdate_by_hours(rollback: Rollback, hours: float) -> Rollback:
         for rows in (
             Rollback.objects.filter(pk=rollback.pk),
             Attempt.objects.filter(rollback=rollback),
-            Question.objects.filter(pk=rollback.question_id),
+            ApprovalRequest.objects.filter(pk=rollback.approval_request_id),
         ):
             backdate_rows(rows, timedelta(hours=hours))
     return Rollback.objects.get(pk=rollback.pk)
@@ -68,7 +68,7 @@ def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scen
     payload = (
         make_api_client(scenario.rae, "write").post(path, {"reason": "Now"}, content_type="application/json").json()
     )
-    approval_request = Question.objects.get(pk=payload["approval"])
+    approval_request = ApprovalRequest.objects.get(pk=payload["approval"])
     assert (payload["state"], approval_request.title) == ("paused", "Continue RB-1: Put the previous version back")
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now, please").state == "paused"
     assert "Continue RB-1" in sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
@@ -88,7 +88,7 @@ def test_brief_resume_does_not_renew_approval_and_cancel_still_works(scenario: S
     assert scenario.run(rollback).state == "paused"
     rollback = backdate_by_hours(rollback, 0.7)
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now").state == "paused"
-    approval_request = Question.objects.get(kind="rollback.resume")
+    approval_request = ApprovalRequest.objects.get(kind="rollback.resume")
     lifecycle.cancel(rollback, by=scenario.rae, reason="Enough")
     approval_request.refresh_from_db()
     assert approval_request.state == "void"

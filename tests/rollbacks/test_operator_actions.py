@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle, step_requests
@@ -78,7 +78,7 @@ def unverifiable_rollback(scenario: Scenario) -> Rollback:
     return rollback
 
 
-def approve(approval_request: Question, person: Person) -> None:
+def approve(approval_request: ApprovalRequest, person: Person) -> None:
     questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
 
 
@@ -91,7 +91,7 @@ def test_retry_of_unverifiable_call_needs_second_approver(
 ) -> None:
     assert count_slack_posts(scenario) == 1
     approval_request = requests.retry(unverifiable_rollback, 1, by=scenario.rae, reason="The old system did not switch")
-    assert isinstance(approval_request, Question)
+    assert isinstance(approval_request, ApprovalRequest)
     loop.advance(unverifiable_rollback.pk)
     unverifiable_rollback.refresh_from_db()
     assert (unverifiable_rollback.state, count_slack_posts(scenario)) == ("needs_operator", 1)
@@ -142,7 +142,7 @@ def test_finished_run_voids_open_step_requests(scenario: Scenario) -> None:
     assert approval_request.state == "void"
 
 
-def approve_as_both(stage: Scenario, approval_request: Question) -> None:
+def approve_as_both(stage: Scenario, approval_request: ApprovalRequest) -> None:
     for person in (stage.ava, stage.cleo):
         approve(approval_request, person)
 
@@ -160,13 +160,13 @@ def test_duplicate_skip_request_is_rejected(scenario: Scenario, stuck_rollback: 
 def test_adoption_request_is_rejected_without_eligible_approver(scenario: Scenario, stuck_rollback: Rollback) -> None:
     with pytest.raises(ApplicationError, match="Nobody else here may approve"):
         requests.request_adoption(stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard")
-    assert Question.objects.filter(kind="rollback.adopt").count() == 0
+    assert ApprovalRequest.objects.filter(kind="rollback.adopt").count() == 0
 
 
 def test_vote_does_not_count_after_role_is_revoked(scenario: Scenario, stuck_rollback: Rollback) -> None:
     approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
     approve(approval_request, scenario.ava)
-    scenario.ava.holdings.all().delete()
+    scenario.ava.role_assignments.all().delete()
     approve(approval_request, scenario.cleo)
     stuck_rollback.refresh_from_db()
     approval_request.refresh_from_db()
@@ -197,10 +197,10 @@ def test_final_vote_through_approvals_api_rejects_stale_plan(scenario: Scenario)
     from apps.deployments import lifecycle as deployments
 
     rollback = scenario.propose(ONLY_HOSTING)
-    approve(rollback.question, scenario.ava)
+    approve(rollback.approval_request, scenario.ava)
     deployments.record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
     body = {"decision": "approve", "plan_hash": rollback.plan_hash}
-    path = f"/api/v1/approvals/{rollback.question_id}/votes"
+    path = f"/api/v1/approvals/{rollback.approval_request_id}/votes"
     response = make_api_client(scenario.cleo).post(path, body, content_type="application/json")
     assert (response.status_code, response.json()["code"]) == (409, "stale_plan")
     rollback.refresh_from_db()

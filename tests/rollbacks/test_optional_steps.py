@@ -26,7 +26,7 @@ steps:
 def approved_rollback(scenario: Scenario) -> Rollback:
     """An approved run whose chat step times out after two seconds."""
     rollback = scenario.approve(scenario.propose(MESSAGE_FIRST_PLAYBOOK))
-    rollback.steps.filter(position=1).update(gives_up_seconds=2)
+    rollback.steps.filter(position=1).update(timeout_seconds=2)
     return rollback
 
 

@@ -10,7 +10,7 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment
@@ -50,8 +50,8 @@ def submit_vote(browser: Client, rollback: Rollback, **overrides: Any) -> Any:
     form_data = {
         "decision": "approve",
         "plan_hash": rollback.plan_hash,
-        "accepts": rollback.question.losses,
-        "confirm": rollback.question.confirm,
+        "accepts": rollback.approval_request.losses,
+        "confirm": rollback.approval_request.confirm,
     }
     return browser.post(rollback_url(rollback, "approval/"), {**form_data, **overrides})
 
@@ -162,7 +162,7 @@ def test_missing_release_details_leave_no_stray_comma(scenario: Scenario, pendin
 
 def test_overdue_approval_is_shown_as_still_open(scenario: Scenario, pending_rollback: Rollback) -> None:
     with triggers_disabled("approvals_question"):
-        Question.objects.filter(pk=pending_rollback.question_id).update(due_at=timezone.now())
+        ApprovalRequest.objects.filter(pk=pending_rollback.approval_request_id).update(due_at=timezone.now())
     browser = sign_in(scenario.ava)
     page = compact_html(browser.get(rollback_url(pending_rollback)))
     assert "You can still vote." in page
@@ -191,7 +191,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     assert response.status_code == 422
     assert "Type the service name, portal" in response.content.decode()
     assert 'value="checkout"' in response.content.decode()
-    assert rollback.question.votes.count() == 0
+    assert rollback.approval_request.votes.count() == 0
 
 
 def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -199,10 +199,10 @@ def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rol
     expire_recent_sign_in(browser)
     assert "Your password" in browser.get(rollback_url(pending_rollback)).content.decode()
     response = submit_vote(browser, pending_rollback, password="no idea")
-    assert (response.status_code, pending_rollback.question.votes.count()) == (422, 0)
+    assert (response.status_code, pending_rollback.approval_request.votes.count()) == (422, 0)
     assert "Nothing was decided." in response.content.decode()
     assert submit_vote(browser, pending_rollback, password=PASSWORD).status_code == 302
-    assert pending_rollback.question.votes.count() == 1
+    assert pending_rollback.approval_request.votes.count() == 1
     page = browser.get(rollback_url(pending_rollback)).content.decode()
     assert "You approved. 1 of 2; still missing: Cleo (Client Success Lead)." in page
 
@@ -247,7 +247,7 @@ def test_vote_after_production_changed_returns_409_and_suggests_replan(
 def test_repeated_submits_cast_one_vote(scenario: Scenario, pending_rollback: Rollback) -> None:
     browser = sign_in(scenario.ava)
     assert {submit_vote(browser, pending_rollback).status_code for _ in range(3)} == {302}
-    assert pending_rollback.question.votes.count() == 1
+    assert pending_rollback.approval_request.votes.count() == 1
 
 
 def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pending_rollback: Rollback) -> None:

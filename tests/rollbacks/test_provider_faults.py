@@ -205,12 +205,12 @@ def test_adoption_needs_second_approver_and_is_marked_unverified(scenario: Any) 
 def test_undecryptable_credentials_need_operator_until_repaired(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     connection_row = scenario.environment.connections.get(role="hosting").connection
-    ciphertext = connection_row.sealed_credentials
-    type(connection_row).objects.filter(pk=connection_row.pk).update(sealed_credentials="gAAAAAbroken")
+    ciphertext = connection_row.encrypted_credentials
+    type(connection_row).objects.filter(pk=connection_row.pk).update(encrypted_credentials="gAAAAAbroken")
     rollback = scenario.run(rollback)
     assert rollback.state == "needs_operator"
     assert "The portal could not continue" in rollback.reason
-    type(connection_row).objects.filter(pk=connection_row.pk).update(sealed_credentials=ciphertext)
+    type(connection_row).objects.filter(pk=connection_row.pk).update(encrypted_credentials=ciphertext)
     requests.retry(rollback, 1, by=scenario.rae, reason="Key is back")
     assert scenario.run(rollback).state == "succeeded"
     assert len(list_effective_requests(scenario)) == 1

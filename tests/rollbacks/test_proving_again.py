@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from apps.checklists.models import Checklist
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import follow_up_alerts
 from apps.incidents import lifecycle
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models import Rollback, Stage
+from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.rollbacks.verification.follow_up_checks import CheckSample, CheckStatus, evaluate_stage
 from apps.timeline.clock import database_now
@@ -82,14 +82,14 @@ def create_finished_run(stage: Any) -> Rollback:
 def backdate_stages(rollback: Rollback, minutes: float) -> None:
     """Backdate the unfinished follow-up stages and make those that have begun due now."""
     now, elapsed = database_now(), timedelta(minutes=minutes)
-    for follow_up_stage in Stage.objects.filter(rollback=rollback, finished_at=None):
+    for follow_up_stage in FollowUpStage.objects.filter(rollback=rollback, finished_at=None):
         wake_at = now if follow_up_stage.begins_at - elapsed <= now else follow_up_stage.wake_at
-        check_states = {name: _backdate_check_state(row, elapsed) for name, row in follow_up_stage.seen.items()}
-        Stage.objects.filter(pk=follow_up_stage.pk).update(
+        check_states = {name: _backdate_check_state(row, elapsed) for name, row in follow_up_stage.results.items()}
+        FollowUpStage.objects.filter(pk=follow_up_stage.pk).update(
             begins_at=follow_up_stage.begins_at - elapsed,
             ends_at=follow_up_stage.ends_at - elapsed,
             wake_at=wake_at,
-            seen=check_states,
+            results=check_states,
         )
 
 
@@ -127,7 +127,9 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     assert follow_up_checks.run_due_checks() == 1
     assert "It answers" in Event.objects.get(kind="rollback.proof_failed").details["message"]
     assert [follow_up_alerts.queue_warnings(), follow_up_alerts.queue_warnings()] == [1, 0]
-    assert "portal fails its follow-up checks after RB-1." in Notice.objects.get(reason__startswith="not-well:").text
+    assert (
+        "portal fails its follow-up checks after RB-1." in Notification.objects.get(reason__startswith="not-well:").text
+    )
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Follow-up checks failed: The first half hour." in page
@@ -147,10 +149,10 @@ def test_new_run_supersedes_follow_up_stage(scenario: Any) -> None:
 
 def test_concurrent_workers_write_one_result(scenario: Any) -> None:
     rollback = create_finished_run(scenario)
-    first_claim = follow_up_checks._claim_stage(Stage.objects.get(rollback=rollback, position=1).pk)
+    first_claim = follow_up_checks._claim_stage(FollowUpStage.objects.get(rollback=rollback, position=1).pk)
     assert first_claim
     assert follow_up_checks.run_due_checks() == 0
-    Stage.objects.filter(pk=first_claim.pk).update(wake_at=database_now())  # the first claim timed out
+    FollowUpStage.objects.filter(pk=first_claim.pk).update(wake_at=database_now())  # the first claim timed out
     assert follow_up_checks.run_due_checks() == 1
     event_count = Event.objects.filter(kind="rollback.proof_seen").count()
     follow_up_checks._save_samples(first_claim, [make_observation(False)])

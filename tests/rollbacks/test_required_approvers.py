@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.approvals.models import Debt
+from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.standard_rules import create_missing_rules
@@ -92,26 +92,32 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
     restore_run = propose(derrimut, "P0", RESTORE_PLAYBOOK)
     at_p0 = derrimut.start(propose(derrimut, "P0"))
 
-    assert [approver_slot.roles for approver_slot in at_p1.question.seats.all()] == [["engineering-lead"]]
+    assert [approver_slot.roles for approver_slot in at_p1.approval_request.slots.all()] == [["engineering-lead"]]
     assert get_plan_approvals(at_p1)["because"] == (
         "Engineering Lead must approve: “P1 with the Engineering Lead” asks for it at P1, "
         "and it is stricter than “Derrimut rollback, revision 1”."
     )
 
-    assert [approver_slot.roles for approver_slot in restore_run.question.seats.all()] == [["cto"]]
+    assert [approver_slot.roles for approver_slot in restore_run.approval_request.slots.all()] == [["cto"]]
     assert get_plan_approvals(restore_run)["because"].startswith(
         "CTO must approve: “Restores” asks for it at any severity"
     )
     assert "it overrides “P0 starts at once”" in get_plan_approvals(restore_run)["because"]
-    assert restore_run.question.right == get_plan_approvals(restore_run)["right"] == "approve_restores"
+    assert (
+        restore_run.approval_request.required_permission
+        == get_plan_approvals(restore_run)["right"]
+        == "approve_restores"
+    )
 
-    assert (at_p0.state, at_p0.question.seats.count()) == ("queued", 0)
+    assert (at_p0.state, at_p0.approval_request.slots.count()) == ("queued", 0)
     assert get_plan_approvals(at_p0)["because"] == "No approval needed: “P0 starts at once” says so at P0."
-    acknowledgements = Debt.objects.filter(question=at_p0.question).order_by("person__name")
+    acknowledgements = PendingAcknowledgement.objects.filter(approval_request=at_p0.approval_request).order_by(
+        "person__name"
+    )
     assert [acknowledgement.person.name for acknowledgement in acknowledgements] == ["Greta", "Helena"]
 
     for person, rollback, can_vote in ((greta, at_p1, True), (greta, restore_run, False), (helena, restore_run, True)):
-        assert (rollback.question in questions.list_awaiting_vote(person)) is can_vote
+        assert (rollback.approval_request in questions.list_awaiting_vote(person)) is can_vote
     with pytest.raises(ForbiddenError):
         lifecycle.vote(restore_run, by=greta, decision="approve", plan_hash=restore_run.plan_hash)
 
@@ -122,10 +128,10 @@ def test_privacy_risk_found_later_adds_security_approver(derrimut: Scenario, hel
     incidents.set_privacy_risk(derrimut.incident, by=derrimut.rae, at_risk=True, reason="Addresses were shown")
     assert approval_rules.withdraw_outdated() == 1
     first_rollback.refresh_from_db()
-    assert first_rollback.question.state == "void"
+    assert first_rollback.approval_request.state == "void"
     derrimut.incident.refresh_from_db()
     new_rollback = derrimut.propose(DERRIMUT_PLAYBOOK)
-    assert [approver_slot.roles for approver_slot in new_rollback.question.seats.all()] == [
+    assert [approver_slot.roles for approver_slot in new_rollback.approval_request.slots.all()] == [
         ["engineering-lead"],
         ["security-specialist"],
     ]
@@ -156,7 +162,7 @@ def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenar
     proposal_input, draft = proposals.prepare_replan(rollback, by=derrimut.rae)
     replanned = proposals.replan(rollback, proposal_input, draft)
     assert replanned.plan_hash != rollback.plan_hash
-    assert [approver_slot.roles for approver_slot in replanned.question.seats.all()] == [["founder"], ["cto"]]
+    assert [approver_slot.roles for approver_slot in replanned.approval_request.slots.all()] == [["founder"], ["cto"]]
 
 
 def test_rule_change_during_planning_rejects_proposal(derrimut: Scenario) -> None:
@@ -183,7 +189,7 @@ def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenar
     assert approval_rules.withdraw_outdated() == 1
     assert approval_rules.withdraw_outdated() == 0
     rollback.refresh_from_db()
-    assert (rollback.state, rollback.question.state) == ("awaiting_approval", "void")
+    assert (rollback.state, rollback.approval_request.state) == ("awaiting_approval", "void")
 
 
 def test_step_requests_follow_approval_rules(scenario: Scenario, stuck_rollback: Rollback) -> None:
@@ -197,18 +203,18 @@ def test_step_requests_follow_approval_rules(scenario: Scenario, stuck_rollback:
     adopt_request = requests.request_adoption(
         stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
     )
-    assert [approver_slot.roles for approver_slot in adopt_request.seats.all()] == [["founder"]]
+    assert [approver_slot.roles for approver_slot in adopt_request.slots.all()] == [["founder"]]
     assert adopt_request.rule["because"].startswith("Founder must approve: “The founder decides” asks for it")
     skip_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Moved by hand")
-    assert [approver_slot.roles for approver_slot in skip_request.seats.all()] == [["founder"], ["client-success-lead"]]
+    assert [approver_slot.roles for approver_slot in skip_request.slots.all()] == [["founder"], ["client-success-lead"]]
     change_rule(rule, by=SYSTEM, rule_input={"name": "Nobody", "kinds": ["rollback.adopt", "rollback.skip"]})
     adopt_request.refresh_from_db()
     assert adopt_request.state == "void"
     new_request = requests.request_adoption(
         stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
     )
-    assert new_request.seats.count() == 1, "a rule that asks nobody does not do away with the second person"
-    assert new_request.right == "operate"
+    assert new_request.slots.count() == 1, "a rule that asks nobody does not do away with the second person"
+    assert new_request.required_permission == "operate"
 
 
 def test_proposal_is_rejected_without_eligible_approver(scenario: Scenario) -> None:
@@ -244,6 +250,6 @@ def test_an_imported_restore_needs_the_cto_even_at_p0(derrimut: Scenario, comman
     runbook = f"# Shop\n\n1. Stop the shop.\n2. Run this:\n\n   ```bash\n   {command}\n   ```\n\n3. Start the shop.\n"
     (draft,) = import_document(runbook.encode()).drafts
     rollback = propose(derrimut, "P0", to_yaml(draft))
-    assert [approver_slot.roles for approver_slot in rollback.question.seats.all()] == roles
+    assert [approver_slot.roles for approver_slot in rollback.approval_request.slots.all()] == roles
     expected = approval_rules.predict_start_policy(derrimut.incident, draft, 1, {})
     assert ("restore" in expected.situation.impacts) == bool(roles)

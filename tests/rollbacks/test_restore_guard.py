@@ -13,7 +13,7 @@ from django.conf import settings
 from apps.deployments.models import Freeze, FreezeSwitch
 from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
-from apps.rollbacks.models import Ground
+from apps.rollbacks.models import DatabaseIdentity
 from apps.timeline.anchors import writer
 from tests.accounts.factories import OrganisationFactory
 from tests.instance.watching import eventually
@@ -24,7 +24,7 @@ EARLIER_CLUSTER_ID = "7000000000000000000/00000001"
 
 def simulate_restore() -> None:
     """Store an earlier cluster ID and timeline, as a restored database would have."""
-    Ground.objects.update_or_create(pk=1, defaults={"stands_on": EARLIER_CLUSTER_ID})
+    DatabaseIdentity.objects.update_or_create(pk=1, defaults={"fingerprint": EARLIER_CLUSTER_ID})
 
 
 def guard_creates_freeze() -> bool:

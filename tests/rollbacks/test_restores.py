@@ -54,8 +54,8 @@ def approve_with_losses(rollback: Rollback, theo: Person) -> Rollback:
         by=theo,
         decision="approve",
         plan_hash=rollback.plan_hash,
-        accepts=rollback.question.losses,
-        confirm=rollback.question.confirm,
+        accepts=rollback.approval_request.losses,
+        confirm=rollback.approval_request.confirm,
     )
     rollback.refresh_from_db()
     return rollback
@@ -71,7 +71,7 @@ def test_neon_restore_keeps_previous_branch(scenario: Scenario, theo: Person) ->
     planned_step = get_planned_step(rollback, 1)
     assert planned_step["airlock"][""]["safety_copy"]
     assert planned_step["interruptible"] is False
-    assert rollback.question.right == "approve_restores"
+    assert rollback.approval_request.required_permission == "approve_restores"
     rollback = approve_with_losses(rollback, theo)
     scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying" or run.state == "needs_operator")
     scenario.outside.advance(60)

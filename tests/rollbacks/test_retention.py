@@ -14,7 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
 from django.utils import timezone
 
-from apps.accounts.models import IdempotentAnswer
+from apps.accounts.models import IdempotentResponse
 from apps.checks.models import ProbeRound
 from apps.checks.probe import probe_environment
 from apps.providers.connections.webhooks import receive_from_socket
@@ -35,7 +35,7 @@ def count_rows() -> list[int]:
     with connection.cursor() as cursor:
         cursor.execute("SELECT count(*) FROM django_cache")
         cache_rows = cursor.fetchone()[0]
-    models = (Session, UserSession, IdempotentAnswer, LogLine, Receipt, Delivery, ProbeRound, RowCount)
+    models = (Session, UserSession, IdempotentResponse, LogLine, Receipt, Delivery, ProbeRound, RowCount)
     return [*(model.objects.count() for model in models), cache_rows]
 
 
@@ -52,7 +52,7 @@ def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
     deliver_webhook(scenario)
     probe_environment(scenario.environment)
     scope, now = {"organisation": scenario.organisation, "environment": scenario.environment}, timezone.now()
-    RowCount.objects.create(**scope, question="Nobody asks it any more", counted_at=now, next_at=now)
+    RowCount.objects.create(**scope, query_key="Nobody asks it any more", counted_at=now, next_at=now)
     cache.set("tries", 3, 60)
     delete_expired()
     initial_counts = count_rows()
@@ -67,7 +67,7 @@ def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
     assert count_rows() == [0] * len(initial_counts)
     run.refresh_from_db()
     assert run.attempts.exists()
-    assert run.question.kind == lifecycle.START_APPROVAL_KIND
+    assert run.approval_request.kind == lifecycle.START_APPROVAL_KIND
 
 
 def test_webhook_is_deduplicated_after_payload_is_deleted(scenario: Scenario) -> None:

@@ -19,7 +19,7 @@ MONITORING_PLAYBOOK = (
 
 def test_monitoring_only_run_is_superseded_and_reports_progress(scenario: Scenario) -> None:
     monitoring_run = scenario.approve(scenario.propose(MONITORING_PLAYBOOK))
-    scenario.run(monitoring_run, until=lambda run: bool(run.steps.get(position=2).holding))
+    scenario.run(monitoring_run, until=lambda run: bool(run.steps.get(position=2).hold_progress))
     scenario.incident.refresh_from_db()  # reload the live release
     next_run = scenario.approve(scenario.propose(ONLY_HOSTING, target=scenario.bad))
     assert scenario.run(next_run).state == "succeeded"

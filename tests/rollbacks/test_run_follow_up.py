@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.models import Debt, Question
+from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.requests import escalation
 from apps.checklists.models import Checklist
 from apps.rollbacks.models import Rollback
@@ -111,14 +111,18 @@ def test_checklists_open_before_during_and_after_run(scenario: Any) -> None:
 def test_skipped_approvers_must_acknowledge_afterwards(scenario: Any) -> None:
     rollback = scenario.propose(NO_APPROVAL_AT_P1_PLAYBOOK)
     assert rollback.state == "queued"
-    acknowledgements = Debt.objects.filter(question=rollback.question).order_by("person__name")
+    acknowledgements = PendingAcknowledgement.objects.filter(approval_request=rollback.approval_request).order_by(
+        "person__name"
+    )
     assert [acknowledgement.person for acknowledgement in acknowledgements] == [scenario.ava, scenario.cleo]
 
 
 def test_playbook_escalation_policy_is_applied(scenario: Any) -> None:
     rollback: Rollback = scenario.propose(ESCALATING_PLAYBOOK)
     assert escalation.escalate_due() == 0
-    Question.objects.filter(pk=rollback.question_id).get().rungs.update(at=database_now() - timedelta(seconds=1))
+    ApprovalRequest.objects.filter(pk=rollback.approval_request_id).get().escalation_levels.update(
+        at=database_now() - timedelta(seconds=1)
+    )
     assert escalation.escalate_due() == 1
-    event = Event.objects.get(kind="question.rung_reached", subject_id=str(rollback.question_id))
+    event = Event.objects.get(kind="question.rung_reached", subject_id=str(rollback.approval_request_id))
     assert event.details["people"] == [str(scenario.cleo.pk)]

@@ -110,7 +110,7 @@ def test_plan_includes_losses_of_intermediate_releases(scenario: Any) -> None:
     rollback = scenario.propose()
     plan = json.loads(bytes(rollback.plan.canonical))
     assert plan["steps"][0]["parts"] == ["new-share-links", "share-signing-v2"], "an older one's may be gone by now"
-    assert plan["losses"] == ["Comments on milestones are hidden"] == rollback.question.losses
+    assert plan["losses"] == ["Comments on milestones are hidden"] == rollback.approval_request.losses
     assert any("SHARE_SIGNING_KEY_ID stays as it is now" in line for line in plan["stays"])
 
 

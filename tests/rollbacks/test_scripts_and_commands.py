@@ -106,7 +106,7 @@ def theo(scenario: Scenario) -> Person:
 def approve_as_cto(stage: Scenario, rollback: Rollback) -> Rollback:
     """Approve the plan as the CTO, accepting all losses."""
     theo = Person.objects.get(organisation=stage.organisation, name="Theo")
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     lifecycle.vote(
         rollback,
         by=theo,

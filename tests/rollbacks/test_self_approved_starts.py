@@ -100,7 +100,7 @@ def test_start_requires_propose_permission_and_votes_are_rejected(no_approval_sc
     confirmation = {"plan_hash": rollback.plan_hash, "accepts": [LOSS], "confirm": "portal"}
     with pytest.raises(ForbiddenError):
         lifecycle.vote(rollback, by=no_approval_scenario.mallory, decision="approve", **confirmation)
-    votes_url = f"/api/v1/approvals/{rollback.question_id}/votes"
+    votes_url = f"/api/v1/approvals/{rollback.approval_request_id}/votes"
     response = make_api_client(no_approval_scenario.rae).post(
         votes_url, {"decision": "approve", **confirmation}, content_type="application/json"
     )

@@ -16,9 +16,9 @@ import pytest
 from django.db import transaction
 
 from apps.accounts.events import ROLE_REVOKED
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.approvals import events as votings
-from apps.approvals.models import Question, Seat, Vote
+from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.models import Plan, Rollback
@@ -62,7 +62,7 @@ def clone_rollback(original: Rollback, number: int, rule: Mapping[str, Any], exp
         incident=original.incident,
     )
     clone = Rollback.objects.get(pk=original.pk)
-    clone.pk, clone.number, clone.plan, clone.question, clone.plan_hash = (
+    clone.pk, clone.number, clone.plan, clone.approval_request, clone.plan_hash = (
         uuid4(),
         number,
         plan,
@@ -90,13 +90,17 @@ def force_state(rollback: Rollback, state: str) -> datetime:
 
 @transaction.atomic
 def force_vote(
-    approval_request: Question, person: Person, approver_slot: Seat, decision: str = "approve", until: Any = None
+    approval_request: ApprovalRequest,
+    person: Person,
+    approver_slot: ApproverSlot,
+    decision: str = "approve",
+    until: Any = None,
 ) -> Vote:
     """Insert a vote, bypassing application checks, and log it."""
     vote = Vote.objects.create(
         organisation_id=approval_request.organisation_id,
-        question=approval_request,
-        seat=approver_slot,
+        approval_request=approval_request,
+        slot=approver_slot,
         person=person,
         decision=decision,
         requester_id=approval_request.requester_id,
@@ -133,9 +137,11 @@ def test_only_one_of_fifty_concurrent_starts_succeeds(racer_pool: RacePool, prop
 def force_replan(rollback: Rollback, number: int) -> None:
     """Replace the plan and its approval request, bypassing application checks, and log it."""
     rollback = Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
-    questions.void(rollback.question, by=SYSTEM, reason="x")
+    questions.void(rollback.approval_request, by=SYSTEM, reason="x")
     clone = clone_rollback(rollback, number, TWO_APPROVER_RULE)
-    Rollback.objects.filter(pk=rollback.pk).update(plan=clone.plan, question=clone.question, plan_hash=clone.plan_hash)
+    Rollback.objects.filter(pk=rollback.pk).update(
+        plan=clone.plan, approval_request=clone.approval_request, plan_hash=clone.plan_hash
+    )
     record_event(
         events.REPLANNED, rollback, by=SYSTEM, incident=rollback.incident_id, plan_hash=clone.plan_hash, **EVENT_DETAILS
     )
@@ -146,15 +152,17 @@ def test_vote_never_counts_for_another_plan(racer_pool: RacePool, scenario: Any,
     outcome_counts = {"started": 0, "planned": 0}
     for number in range(ROUNDS * 2):
         rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
-        for person, approver_slot in zip((scenario.ava, scenario.cleo), rollback.question.seats.all(), strict=True):
-            force_vote(rollback.question, person, approver_slot)
+        for person, approver_slot in zip(
+            (scenario.ava, scenario.cleo), rollback.approval_request.slots.all(), strict=True
+        ):
+            force_vote(rollback.approval_request, person, approver_slot)
         start_outcome, replan_outcome = racer_pool.run_interleaved(
             number, partial(force_state, rollback, "queued"), partial(force_replan, rollback, 500 + number)
         )
-        reloaded = Rollback.objects.select_related("question", "plan").get(pk=rollback.pk)
-        assert reloaded.question.content_hash == reloaded.plan_hash == reloaded.plan.hash
+        reloaded = Rollback.objects.select_related("approval_request", "plan").get(pk=rollback.pk)
+        assert reloaded.approval_request.content_hash == reloaded.plan_hash == reloaded.plan.hash
         consumed_votes = (
-            reloaded.question.votes.filter(content_hash=reloaded.plan.hash).exclude(consumed_at=None).count()
+            reloaded.approval_request.votes.filter(content_hash=reloaded.plan.hash).exclude(consumed_at=None).count()
         )
         assert [bool(start_outcome), replan_outcome.error_code] in ([True, "RG011"], [False, ""])
         assert (reloaded.state, consumed_votes) == (("queued", 2) if start_outcome else ("awaiting_approval", 0))
@@ -185,7 +193,7 @@ def test_fifty_concurrent_votes_by_one_person_count_once(
 ) -> None:
     outcomes = racer_pool.run_simultaneously(*[make_approve_action(proposed_rollback, scenario.ava)] * RACER_COUNT)
     assert all(outcomes)
-    (vote,) = proposed_rollback.question.votes.all()
+    (vote,) = proposed_rollback.approval_request.votes.all()
     assert {outcome.value.pk for outcome in outcomes} == {vote.pk}
     assert Event.objects.filter(kind="question.approved", actor_id=scenario.ava.pk).count() == 1
 
@@ -193,10 +201,10 @@ def test_fifty_concurrent_votes_by_one_person_count_once(
 def test_database_allows_one_vote_per_person_and_approver_slot(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    approver_slots = list(proposed_rollback.question.seats.all())
+    approver_slots = list(proposed_rollback.approval_request.slots.all())
     people = [scenario.rae, scenario.ava, scenario.cleo, scenario.mallory, scenario.ava]
     actions = [
-        partial(force_vote, proposed_rollback.question, person, approver_slot)
+        partial(force_vote, proposed_rollback.approval_request, person, approver_slot)
         for person in people
         for approver_slot in approver_slots
     ] * 5
@@ -206,14 +214,14 @@ def test_database_allows_one_vote_per_person_and_approver_slot(
         outcome.error_code for outcome, action in zip(outcomes, actions, strict=True) if action.args[1] == scenario.rae
     } == {"23514"}
     assert collect_error_codes(outcomes) == {"23505", "23514"}
-    votes = list(proposed_rollback.question.votes.all())
-    assert len({vote.person_id for vote in votes}) == len({vote.seat_id for vote in votes}) == len(votes) == 2
+    votes = list(proposed_rollback.approval_request.votes.all())
+    assert len({vote.person_id for vote in votes}) == len({vote.slot_id for vote in votes}) == len(votes) == 2
 
 
 @transaction.atomic
-def revoke_role(holding: RoleHolding) -> None:
+def revoke_role(holding: RoleAssignment) -> None:
     """Delete a role assignment and log it."""
-    RoleHolding.objects.filter(pk=holding.pk).delete()
+    RoleAssignment.objects.filter(pk=holding.pk).delete()
     record_event(ROLE_REVOKED, holding.person, by=SYSTEM, name="x", role="x")
 
 
@@ -226,7 +234,7 @@ def deactivate_person(person: Person) -> None:
 
 def assert_only_cleo_is_counted(stage: Any, rollback: Rollback, outcome: RaceOutcome) -> None:
     """Assert that ava's invalid vote was dropped, and that cleo's was kept or rejected with an explicit error."""
-    counted_votes = set(rollback.question.votes.values_list("person_id", "consumed_at"))
+    counted_votes = set(rollback.approval_request.votes.values_list("person_id", "consumed_at"))
     assert counted_votes == ({(stage.cleo.pk, None)} if outcome else set())
     assert outcome or outcome.error_code == "votes_missing"
 
@@ -234,7 +242,7 @@ def assert_only_cleo_is_counted(stage: Any, rollback: Rollback, outcome: RaceOut
 def test_start_ignores_vote_of_revoked_or_deactivated_approver(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    role_assignment = RoleHolding.objects.select_related("person").get(person=scenario.ava)
+    role_assignment = RoleAssignment.objects.select_related("person").get(person=scenario.ava)
     outcome_counts = {"before": 0, "lapsed": 0}
     for number in range(ROUNDS * 2):
         rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
@@ -256,7 +264,7 @@ def test_start_ignores_vote_of_revoked_or_deactivated_approver(
             assert_only_cleo_is_counted(scenario, rollback, start_outcome)
             outcome_counts["lapsed"] += 1
         Person.objects.filter(pk=scenario.ava.pk).update(active=True)
-        RoleHolding.objects.filter(pk=role_assignment.pk).exists() or role_assignment.save(force_insert=True)
+        RoleAssignment.objects.filter(pk=role_assignment.pk).exists() or role_assignment.save(force_insert=True)
         force_state(rollback, "cancelled")
     assert min(outcome_counts.values()) >= ROUNDS // 2, outcome_counts
 
@@ -274,13 +282,13 @@ def test_start_ignores_expired_vote(racer_pool: RacePool, scenario: Any, propose
     for number in range(ROUNDS * 2):
         rollback = clone_rollback(proposed_rollback, 100 + number, {"all_of": ["founder"]})
         expires_at = database_now() + timedelta(milliseconds=25) + 2 * lead_time
-        force_vote(rollback.question, scenario.ava, rollback.question.seats.get(), until=expires_at)
+        force_vote(rollback.approval_request, scenario.ava, rollback.approval_request.slots.get(), until=expires_at)
         start_times = [expires_at - lead_time, expires_at - lead_time / 8, expires_at, expires_at + lead_time / 8]
         outcomes = racer_pool.run_simultaneously(
             *(partial(run_at, start_time, partial(force_state, rollback, "queued")) for start_time in start_times)
         )
         rollback.refresh_from_db()
-        vote = rollback.question.votes.get()
+        vote = rollback.approval_request.votes.get()
         assert collect_error_codes(outcomes) <= {"RG009", "RG018"}
         assert (rollback.state == "queued") == (vote.consumed_at is not None) == any(outcomes)
         assert vote.consumed_at is None or vote.consumed_at < vote.expires_at
@@ -294,13 +302,13 @@ def test_first_final_state_of_approval_request_is_permanent(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
     @transaction.atomic
-    def close(approval_request: Question, state: str) -> None:
-        Question.objects.filter(pk=approval_request.pk).update(state=state)
+    def close(approval_request: ApprovalRequest, state: str) -> None:
+        ApprovalRequest.objects.filter(pk=approval_request.pk).update(state=state)
         record_event(votings.VOIDED, approval_request, by=SYSTEM, **EVENT_DETAILS)
 
     states = ["granted", "rejected", "expired"] * 2
     for number in range(ROUNDS):
-        approval_request = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE).question
+        approval_request = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE).approval_request
         outcomes: list[RaceOutcome] = racer_pool.run_simultaneously(
             *(partial(close, approval_request, state) for state in states)
         )

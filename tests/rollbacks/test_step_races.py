@@ -85,6 +85,6 @@ def test_concurrent_reminders_notify_once(scenario: Scenario) -> None:
     from apps.timeline.models import Event
 
     rollback = scenario.propose()
-    outcomes = run_concurrently(*[lambda: remind(rollback.question, by=scenario.rae)] * ROUNDS)
+    outcomes = run_concurrently(*[lambda: remind(rollback.approval_request, by=scenario.rae)] * ROUNDS)
     assert sum(isinstance(outcome, ApplicationError) for outcome in outcomes) == ROUNDS - 1
     assert Event.objects.filter(kind="question.asked_again").count() == 1

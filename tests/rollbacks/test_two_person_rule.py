@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from django.db import DatabaseError
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.deployments import lifecycle as services
@@ -134,7 +134,7 @@ def test_organisation_rule_can_waive_approval(scenario: Scenario) -> None:
 def test_organisation_rule_applies_when_playbook_requires_no_approval(scenario: Scenario) -> None:
     create_start_rule(scenario, name="The CTO", all_of=["cto"])
     rollback = scenario.propose(NO_APPROVAL_PLAYBOOK)
-    assert (rollback.state, rollback.question.rule["all_of"]) == ("awaiting_approval", ["cto"])
+    assert (rollback.state, rollback.approval_request.rule["all_of"]) == ("awaiting_approval", ["cto"])
 
 
 def test_notification_only_playbook_needs_no_approval(scenario: Scenario) -> None:
@@ -154,7 +154,7 @@ def test_environment_sharing_production_resources_counts_as_production(scenario:
     )
     service = ServiceFactory(organisation=scenario.organisation) if variant == "another service" else None
     rollback = propose_in(scenario, create_twin_environment(scenario, connection, service=service))
-    assert (rollback.state, rollback.question.rule["all_of"]) == ("awaiting_approval", ["cto"])
+    assert (rollback.state, rollback.approval_request.rule["all_of"]) == ("awaiting_approval", ["cto"])
     [finding_text] = [
         finding["text"] for finding in rollback.plan.findings if "counts as a change to production" in finding["text"]
     ]
@@ -185,7 +185,7 @@ def test_former_production_resource_stays_protected_until_two_people_release_it(
     admin = PersonFactory(organisation=scenario.organisation, name="Adi", roles=["admin"])
     assert not release_accounts(production_connection, by=admin)
     assert propose_in(scenario, other_environment).state == "awaiting_approval"
-    approval_request = Question.objects.get(kind="control.change")
+    approval_request = ApprovalRequest.objects.get(kind="control.change")
     vote(approval_request, by=scenario.ava, decision="approve", content_hash=approval_request.content_hash)
     assert propose_in(scenario, other_environment).state == "queued", "staging on an account of its own begins at once"
 

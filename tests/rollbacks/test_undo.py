@@ -46,7 +46,7 @@ def test_unverified_undo_needs_operator_and_is_rechecked_on_retry(
     assert "Undone: step 1." in finished_run.reason
     scenario.environment.refresh_from_db()
     assert scenario.environment.live == scenario.bad
-    assert set(scenario.environment.deployments.values_list("taken_back_by", flat=True)) == {""}
+    assert set(scenario.environment.deployments.values_list("rolled_back_by", flat=True)) == {""}
 
 
 def test_cancellation_reports_unverified_undo(scenario: Scenario, unverified_undo: Rollback) -> None:

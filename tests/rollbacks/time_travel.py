@@ -32,8 +32,8 @@ def backdate_run(rollback: Rollback, elapsed: timedelta) -> None:
         backdate_rows(Rollback.objects.filter(pk=rollback.pk), elapsed)
         backdate_rows(Step.objects.filter(rollback=rollback), elapsed)
         backdate_rows(Attempt.objects.filter(rollback=rollback), elapsed)
-        for step in Step.objects.filter(rollback=rollback, holding__isnull=False):
-            Step.objects.filter(pk=step.pk).update(holding=_backdate_hold_state(step.holding, elapsed))
+        for step in Step.objects.filter(rollback=rollback, hold_progress__isnull=False):
+            Step.objects.filter(pk=step.pk).update(hold_progress=_backdate_hold_state(step.hold_progress, elapsed))
 
 
 def sleep_until_due(rollback: Rollback) -> float:

@@ -30,20 +30,20 @@ from apps.accounts.permission_codes import (
     SEE_INTERNAL,
 )
 from apps.accounts.roles import directory_groups
-from apps.approvals.models import BreakGlass, Debt, Question, Rule
+from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
 from apps.communications.maintenance.publishing import Announcement, publish
-from apps.communications.models import ChatAccount, Component, Device, Notice, Subscription, WaitingUpdate
+from apps.communications.models import ChatAccount, Component, Device, Notification, PendingUpdate, Subscription
 from apps.communications.notifications.routes import create_route
 from apps.communications.status_page import shared_links
 from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
 from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes import lifting
-from apps.deployments.models import Deployment, Environment, Occupancy
+from apps.deployments.models import Deployment, Environment, Reservation
 from apps.deployments.releases.windows import plan_window
 from apps.detection import pre_approvals
-from apps.detection.models import Alarm, AlertRule, Watch
+from apps.detection.models import AlertRule, IncidentDetection, Watch
 from apps.drills.models import Calendar, Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents import notes
@@ -51,7 +51,7 @@ from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.document_import import create_from_upload
 from apps.playbooks.models import Playbook
-from apps.postmortems.models import Postmortem, Wording
+from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.timeline.audit_log import SYSTEM
@@ -97,7 +97,7 @@ class Tenant:
     object_ids: dict[str, Any] = field(default_factory=dict)
     tokens: dict[str, Token] = field(default_factory=dict)
     sessions: dict[str, str] = field(default_factory=dict)
-    pending_acknowledgements: dict[str, Debt] = field(default_factory=dict)
+    pending_acknowledgements: dict[str, PendingAcknowledgement] = field(default_factory=dict)
     factors: dict[str, int] = field(default_factory=dict)
 
     def get_object_ids(self, persona: str) -> dict[str, Any]:
@@ -143,7 +143,7 @@ def _ensure_role(organisation: Organisation, slug: str, permissions: frozenset[s
     role = Role.objects.filter(organisation=organisation, slug=slug).first()
     role = role or Role(organisation=organisation, slug=slug, name=slug.title())
     role.group = role.group or grants.create_group(role)
-    role.rights = sorted(permissions)
+    role.permission_codes = sorted(permissions)
     role.save()
     grants.sync_permissions([role])
 
@@ -206,7 +206,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
         "incident": incident.pk,
         "rollback": rollback.pk,
         "question": approval_request.pk,
-        "answered": rollback.question_id,
+        "answered": rollback.approval_request_id,
         "glass": _create_break_glass(tenant).pk,
         **_create_pending_update(tenant, incident),
         **_create_communications(tenant, incident),
@@ -252,7 +252,7 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
     override = rotations.create_override(
         rotation, by=SYSTEM, person=people["approver"], starts_at=now, ends_at=in_one_hour
     )
-    reservation = Occupancy.objects.create(
+    reservation = Reservation.objects.create(
         organisation=tenant.organisation,
         environment=environment,
         person=people["responder"],
@@ -263,7 +263,7 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
     return {"cover": override.pk, "occupancy": reservation.pk, "window": window.pk}
 
 
-def _request_kill_switch_lift(tenant: Tenant) -> Question:
+def _request_kill_switch_lift(tenant: Tenant) -> ApprovalRequest:
     """Create an approval request that has only the generic page: lifting the organisation's kill switch."""
     actor = tenant.people["operator"]
     kill_switch = deployments.freeze(
@@ -272,13 +272,13 @@ def _request_kill_switch_lift(tenant: Tenant) -> Question:
     return lifting.request_lift(kill_switch, by=actor, reason="It is over")
 
 
-def _create_pending_acknowledgement(approval_request: Question, person: Person) -> Debt:
+def _create_pending_acknowledgement(approval_request: ApprovalRequest, person: Person) -> PendingAcknowledgement:
     due_at = timezone.now() + timedelta(hours=1)
-    return Debt.objects.create(
+    return PendingAcknowledgement.objects.create(
         organisation=person.organisation,
-        question=approval_request,
+        approval_request=approval_request,
         person=person,
-        because="A rule says so",
+        reason="A rule says so",
         due_at=due_at,
     )
 
@@ -308,7 +308,7 @@ def _create_pending_update(tenant: Tenant, incident: Incident) -> dict[str, Any]
     """Create an approval rule for external updates and an update by the responder that awaits approval."""
     requirement = {"any_of": ["approver"], "needed": 1}
     rule = Rule.objects.create(
-        organisation=tenant.organisation, name="Words", kinds=[approval.KIND], demand=requirement
+        organisation=tenant.organisation, name="Words", kinds=[approval.KIND], required_approvers=requirement
     )
     update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "We look."}
     policy_decision = approval.get_required_approval(incident, "stakeholder")
@@ -319,7 +319,7 @@ def _create_pending_update(tenant: Tenant, incident: Incident) -> dict[str, Any]
         next_update_minutes=None,
         policy_decision=policy_decision,
     )
-    return {"rule": rule.pk, "waiting": WaitingUpdate.objects.get(question=approval_request).pk}
+    return {"rule": rule.pk, "waiting": PendingUpdate.objects.get(approval_request=approval_request).pk}
 
 
 def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]:
@@ -346,7 +346,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         team="T",
         account="U",
         name="responder",
-        place="Chat",
+        connection_name="Chat",
         ticket="t",
         expires_at=timezone.now() + timedelta(days=1),
     )
@@ -358,14 +358,14 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         public_key="k",
         secret="s",
     )
-    message = Notice.objects.create(
+    message = Notification.objects.create(
         organisation=tenant.organisation,
         person=actor,
-        way="phone",
+        delivery_channel="phone",
         device=device,
         reason="test",
         text="Look",
-        leads_to=incident.get_absolute_url(),
+        link_url=incident.get_absolute_url(),
         state="delivered",
     )
     component = Component.objects.create(
@@ -385,7 +385,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         "link": shared_links.create_link(incident, by=actor, audience="public").pk,
         "document": document.pk,
         "subscription": Subscription.objects.create(
-            organisation=tenant.organisation, address="a@b.example", asked_at=timezone.now()
+            organisation=tenant.organisation, email="a@b.example", requested_at=timezone.now()
         ).pk,
     }
 
@@ -394,10 +394,12 @@ def _create_signals(tenant: Tenant, incident: Incident, playbook: Playbook) -> d
     """Create a playbook watch, a pre-approval request for it, an alert rule and an alert."""
     scope = {"organisation": tenant.organisation, "environment": tenant.environment}
     watch = Watch.objects.create(
-        **scope, playbook=playbook, severity="P1", person=tenant.people["requester"], look_at=timezone.now()
+        **scope, playbook=playbook, severity="P1", person=tenant.people["requester"], next_check_at=timezone.now()
     )
     pre_approvals.request_approval(watch, by=tenant.people["requester"], days=7, every_minutes=60)
-    Alarm.objects.create(organisation=tenant.organisation, incident=incident, told="Much fails", severity="P1")
+    IncidentDetection.objects.create(
+        organisation=tenant.organisation, incident=incident, description="Much fails", severity="P1"
+    )
     return {"watch": watch.pk, "alert_rule": AlertRule.objects.create(**scope, severity="P1", labels={"a": "b"}).pk}
 
 
@@ -405,7 +407,7 @@ def _create_drill_and_postmortem(tenant: Tenant, incident: Incident, playbook: P
     """Create a drill, a drill calendar for the viewer and a postmortem of the open incident."""
     viewer, owner_fields = tenant.people["viewer"], {"organisation": tenant.organisation}
     postmortem = Postmortem.objects.create(**owner_fields, incident=incident)
-    Wording.objects.create(**owner_fields, postmortem=postmortem, number=1, author=viewer)
+    PostmortemRevision.objects.create(**owner_fields, postmortem=postmortem, number=1, author=viewer)
     return {
         "drill": Drill.objects.create(**owner_fields, playbook=playbook, day=timezone.localdate()).pk,
         "calendar": Calendar.objects.create(**owner_fields, author=viewer, name="Phone").pk,

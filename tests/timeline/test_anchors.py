@@ -20,7 +20,7 @@ from apps.timeline.anchors import lines as anchors
 from apps.timeline.anchors import signatures, writer
 from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
-from apps.timeline.models import Head
+from apps.timeline.models import ChainHead
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 
@@ -52,7 +52,7 @@ def get_verify_error() -> str:
 def test_anchor_records_chain_head_and_is_signed(audited_org: Organisation, anchor_file: Path) -> None:
     assert write_due_anchors() == 1
     (line,) = read_anchors(anchor_file)
-    head = Head.objects.get(organisation=audited_org)
+    head = ChainHead.objects.get(organisation=audited_org)
     assert (line["organisation"], line["slug"]) == (str(audited_org.pk), audited_org.slug)
     assert (line["seq"], line["hash"]) == (head.seq, bytes(head.hash).hex())
     assert line["previous"] is None
@@ -99,7 +99,9 @@ def test_concurrent_workers_write_each_anchor_once_and_in_order(
     anchor_log = anchors.read_anchors(anchor_file, signatures.load_keys())
     assert anchor_log.errors == []
     assert anchor_log.line_count == anchor_count > 1
-    assert anchor_log.by_organisation[str(audited_org.pk)][-1].seq == Head.objects.get(organisation=audited_org).seq
+    assert (
+        anchor_log.by_organisation[str(audited_org.pk)][-1].seq == ChainHead.objects.get(organisation=audited_org).seq
+    )
     call_command("audit", "verify")
 
 

@@ -20,7 +20,7 @@ from apps.incidents.events import SEVERITY_CHANGED
 from apps.incidents.models import Incident
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.timeline.models import Event, Head
+from apps.timeline.models import ChainHead, Event
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
@@ -100,7 +100,7 @@ def test_concurrent_writers_leave_no_gaps_and_a_valid_chain(racer_pool: RacePool
         expected = initial_counts[team.pk] + committed
         seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
         assert seqs == list(range(1, expected + 1))
-        assert Head.objects.get(organisation=team).seq == expected
+        assert ChainHead.objects.get(organisation=team).seq == expected
         assert verify_chain(team.pk) == (expected, None)
 
 

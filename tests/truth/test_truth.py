@@ -44,7 +44,7 @@ def test_pages_and_api_match_provider_state_after_random_changes(
 
     for _ in range(CHANGE_COUNT):
         history.append(world.make_random_change())
-        Environment.objects.update(look_at=None)
+        Environment.objects.update(next_poll_at=None)
         host_polling.poll_due()
         for claim in collect_claims(get_json, get_page, world.get_state, "portal"):
             audit.record(claim, 0.0)

@@ -75,7 +75,7 @@ def set_second_factor(request: Request, body: Demand) -> dict[str, Any]:
     """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     organisation = mfa_policy.set_required(request.organisation, body.demanded, by=rest_api.require_person(request))
-    required_since = organisation.second_factor_since
+    required_since = organisation.mfa_required_since
     return {
         "demanded": required_since is not None,
         "since": required_since,

@@ -163,9 +163,9 @@ def _summarise_roles(roles: Sequence[Any]) -> tuple[tuple[str, ...], frozenset[s
         (_format_scope(grant), permission)
         for role in roles
         for grant in role.prefetched_grants
-        for permission in grant.rights
+        for permission in grant.permission_codes
     }
-    permissions = frozenset(permission for role in roles for permission in role.rights)
+    permissions = frozenset(permission for role in roles for permission in role.permission_codes)
     return tuple(role.name for role in roles), permissions, tuple(sorted(scoped_permissions))
 
 

@@ -36,7 +36,7 @@ def show_review(request: Request) -> HttpResponse:
         "changes": confirmation.list_changes_since(latest_review) if latest_review else [],
         "names_without_mfa": [entry.person.name for entry in entries if entry.is_privileged and not entry.factors],
         "pending_changes": list_pending_changes(request.organisation),
-        "mfa_required_since": request.organisation.second_factor_since,
+        "mfa_required_since": request.organisation.mfa_required_since,
         "viewer_has_mfa": mfa_policy.has_mfa(request.person.user),
     }
     return render(request, "accounts/access_review.html", context)
@@ -60,7 +60,7 @@ def set_mfa_requirement(request: Request) -> HttpResponse:
     required = request.POST.get("wanted") == "yes"
     organisation = mfa_policy.set_required(request.organisation, required, by=request.person)
     # Disabling may still be waiting for approval, in which case there is no success to report.
-    if required or organisation.second_factor_since is None:
+    if required or organisation.mfa_required_since is None:
         messages.success(
             request,
             "Two-factor authentication is now required."

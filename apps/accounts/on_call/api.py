@@ -12,7 +12,7 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.models import Cover, Person, Role, Rotation
+from apps.accounts.models import OnCallOverride, Person, Role, Rotation
 from apps.accounts.on_call import rotations, schedule
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
@@ -82,7 +82,7 @@ def create_cover(request: Request, duty: str, body: NewCover) -> Status:
 def delete_cover(request: Request, id: str) -> Status:
     """Takes effect immediately."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    override = rest_api.get_or_404(Cover.objects.select_related("rotation", "person"), request, pk=id)
+    override = rest_api.get_or_404(OnCallOverride.objects.select_related("rotation", "person"), request, pk=id)
     rotations.end_override(override, by=rest_api.require_person(request))
     return Status(204, None)
 
@@ -112,6 +112,6 @@ def _serialize_person(person: Person) -> dict[str, str]:
     return {"id": str(person.pk), "name": person.name, "email": person.email, "phone": person.phone}
 
 
-def _serialize_override(override: Cover) -> dict[str, Any]:
+def _serialize_override(override: OnCallOverride) -> dict[str, Any]:
     period = {"starts_at": override.starts_at, "ends_at": override.ends_at}
     return {"id": str(override.pk), "person": _serialize_person(override.person), **period, "reason": override.reason}

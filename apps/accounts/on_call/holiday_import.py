@@ -72,12 +72,12 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
 def add_holidays(context: ImportContext, entries: Sequence[Sequence[HolidayRow]]) -> str:
     """Add the imported days to the organisation's existing ones."""
     existing_holidays = Holiday.objects.filter(organisation=context.organisation)
-    days = {holiday.day: (holiday.name, holiday.worked) for holiday in existing_holidays}
+    days = {holiday.day: (holiday.name, holiday.is_working_day) for holiday in existing_holidays}
     days |= {day: (name, worked) for day, name, worked in chain.from_iterable(entries) if day not in days}
     set_calendar(
         context.organisation,
         by=context.by,
-        region=context.organisation.holidays_of,
+        region=context.organisation.holiday_region,
         closed=[(day, name) for day, (name, worked) in days.items() if not worked],
         worked=[day for day, (_, worked) in days.items() if worked],
     )
@@ -87,7 +87,7 @@ def add_holidays(context: ImportContext, entries: Sequence[Sequence[HolidayRow]]
 def export_holidays(context: ImportContext) -> Iterator[Mapping[str, str]]:
     """Yield the organisation's custom days in the import format."""
     for holiday in Holiday.objects.filter(organisation=context.organisation):
-        yield {"day": str(holiday.day), "name": holiday.name, "worked": "yes" if holiday.worked else ""}
+        yield {"day": str(holiday.day), "name": holiday.name, "worked": "yes" if holiday.is_working_day else ""}
 
 
 def _parse_boolean(cell: str) -> bool:

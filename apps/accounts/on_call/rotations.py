@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.actors import Actor
 from apps.accounts.events import OVERRIDE_CREATED, OVERRIDE_ENDED, ROTATION_SET
-from apps.accounts.models import Cover, Duty, Organisation, Person, Role, Rotation, Turn
+from apps.accounts.models import Duty, OnCallOverride, Organisation, Person, Role, Rotation, RotationMember
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.time_zones import get_zone_names
@@ -27,7 +27,7 @@ MAX_OVERRIDE_LEAD_TIME = timedelta(days=366)  # a later start is probably a mist
 
 def may_override(by: Person, rotation: Rotation) -> PermissionResult:
     """Check whether `by` may manage overrides: administrators and members of the rotation may."""
-    return ALLOWED if rotation.turns.filter(person_id=by.pk).exists() else may(by, ADMINISTER, rotation)
+    return ALLOWED if rotation.members.filter(person_id=by.pk).exists() else may(by, ADMINISTER, rotation)
 
 
 @transaction.atomic
@@ -59,9 +59,9 @@ def set_rotation(
         "time_zone": zone,
     }
     rotation, _ = Rotation.objects.update_or_create(organisation=organisation, duty=duty, defaults=rotation_fields)
-    rotation.turns.all().delete()
-    Turn.objects.bulk_create(
-        Turn(organisation=organisation, rotation=rotation, person=person, position=position)
+    rotation.members.all().delete()
+    RotationMember.objects.bulk_create(
+        RotationMember(organisation=organisation, rotation=rotation, person=person, position=position)
         for position, person in enumerate(people)
     )
     record_event(ROTATION_SET, rotation, by=by, duty=Duty(duty).label, says=_describe_rotation(people, rotation))
@@ -74,7 +74,7 @@ def set_rotation(
 @transaction.atomic
 def create_override(
     rotation: Rotation, *, by: Person, person: Person, starts_at: datetime, ends_at: datetime, reason: str = ""
-) -> Cover:
+) -> OnCallOverride:
     """Put `person` on call for a period. Raises ForbiddenError, ApplicationError or InvalidInputError."""
     rotation = Rotation.objects.select_for_update(no_key=True).get(pk=rotation.pk)
     may_override(by, rotation).raise_if_denied()
@@ -89,7 +89,7 @@ def create_override(
     reason = " ".join(reason.split())
     if len(reason) > 200 or not reason.isprintable():
         raise InvalidInputError("The reason must be a single line of at most 200 characters.", field="reason")
-    override = Cover.objects.create(
+    override = OnCallOverride.objects.create(
         organisation_id=rotation.organisation_id,
         rotation=rotation,
         person=person,
@@ -111,7 +111,7 @@ def create_override(
 
 
 @transaction.atomic
-def end_override(override: Cover, *, by: Person) -> None:
+def end_override(override: OnCallOverride, *, by: Person) -> None:
     """Delete an override, so that the regular schedule applies again. Raises ForbiddenError."""
     may_override(by, override.rotation).raise_if_denied()
     record_event(OVERRIDE_ENDED, override, by=by, name=override.person.name, duty=Duty(override.rotation.duty).label)

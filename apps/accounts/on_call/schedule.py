@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from django.db.models import Prefetch
 from django.utils import timezone
 
-from apps.accounts.models import Cover, Duty, Person, RoleHolding, Rotation, Turn
+from apps.accounts.models import Duty, OnCallOverride, Person, RoleAssignment, Rotation, RotationMember
 
 UPCOMING_SHIFT_COUNT = 4
 
@@ -40,11 +40,11 @@ class RoleContacts(NamedTuple):
 
 def list_rotations(organisation_id: Any) -> list[Rotation]:
     """Return the rotations in duty order, with members and unexpired overrides prefetched. Three queries."""
-    turns = Turn.objects.select_related("person")
-    overrides = Cover.objects.filter(ends_at__gt=timezone.now()).select_related("person")
+    turns = RotationMember.objects.select_related("person")
+    overrides = OnCallOverride.objects.filter(ends_at__gt=timezone.now()).select_related("person")
     queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role")
     prefetched = queryset.prefetch_related(
-        Prefetch("turns", turns, to_attr="order"), Prefetch("covers", overrides, to_attr="covered")
+        Prefetch("members", turns, to_attr="order"), Prefetch("overrides", overrides, to_attr="covered")
     )
     return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
 
@@ -102,7 +102,7 @@ def get_role_contacts(
         contacts = contacts_by_role.get(current.rotation.role.slug) if current.rotation.role else None
         if contacts and current.person.pk != excluded_person_id and current.person not in contacts.people:
             contacts.people.append(current.person)
-    assignments = RoleHolding.objects.filter(organisation_id=organisation_id, person__active=True)
+    assignments = RoleAssignment.objects.filter(organisation_id=organisation_id, person__active=True)
     unstaffed_roles = [role for role, contacts in contacts_by_role.items() if not contacts.people]
     contacts_by_role |= {role: RoleContacts([], from_rotation=False) for role in unstaffed_roles}
     for holding in (

@@ -15,7 +15,7 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import rest_api
 from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.local_times import show_dst_notes
-from apps.accounts.models import Cover, Duty, Rotation
+from apps.accounts.models import Duty, OnCallOverride, Rotation
 from apps.accounts.on_call import rotations, schedule
 from apps.accounts.on_call.forms import OverrideForm, RotationForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
@@ -80,7 +80,8 @@ def create_override(request: Request, duty: str) -> HttpResponse:
 def end_override(request: Request, cover_id: UUID) -> HttpResponse:
     """End an override, so that the regular schedule applies again."""
     rotations.end_override(
-        rest_api.get_or_404(Cover.objects.select_related("rotation", "person"), request, pk=cover_id), by=request.person
+        rest_api.get_or_404(OnCallOverride.objects.select_related("rotation", "person"), request, pk=cover_id),
+        by=request.person,
     )
     messages.success(request, "Override ended. The regular on-call schedule applies again.")
     return redirect("accounts:on_call")

@@ -67,10 +67,10 @@ def get_calendar(organisation: Organisation) -> BusinessCalendar:
     """Return the organisation's business calendar. One query."""
     custom_days = list(Holiday.objects.filter(organisation=organisation))
     return BusinessCalendar(
-        region=organisation.holidays_of,
-        closed={holiday.day: holiday.name or "Closed" for holiday in custom_days if not holiday.worked},
-        worked=frozenset(holiday.day for holiday in custom_days if holiday.worked),
-        public_holidays=_get_public_holidays(organisation.holidays_of) if organisation.holidays_of else None,
+        region=organisation.holiday_region,
+        closed={holiday.day: holiday.name or "Closed" for holiday in custom_days if not holiday.is_working_day},
+        worked=frozenset(holiday.day for holiday in custom_days if holiday.is_working_day),
+        public_holidays=_get_public_holidays(organisation.holiday_region) if organisation.holiday_region else None,
     )
 
 
@@ -114,12 +114,12 @@ def set_calendar(
     if conflicting_days := {day for day, _ in closed} & set(worked):
         raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    organisation.holidays_of = region
-    organisation.save(update_fields=["holidays_of"])
+    organisation.holiday_region = region
+    organisation.save(update_fields=["holiday_region"])
     Holiday.objects.filter(organisation=organisation).delete()
     Holiday.objects.bulk_create(
         [Holiday(organisation=organisation, day=day, name=name) for day, name in dict(closed).items()]
-        + [Holiday(organisation=organisation, day=day, worked=True) for day in dict.fromkeys(worked)]
+        + [Holiday(organisation=organisation, day=day, is_working_day=True) for day in dict.fromkeys(worked)]
     )
     description = f"public holiday calendar {region}" if region else "Monday to Friday"
     record_event(

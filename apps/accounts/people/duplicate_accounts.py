@@ -107,9 +107,9 @@ def apply_approved_distinction(by: Person, arguments: Mapping[str, Any]) -> None
 def _save_distinction(person: Person, other_person: Person, by: Person | System) -> None:
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     for account, counterpart in ((person, other_person), (other_person, person)):
-        account.refresh_from_db(fields=["apart_from"])
-        account.apart_from = sorted({*account.apart_from, counterpart.pk})
-        account.save(update_fields=["apart_from"])
+        account.refresh_from_db(fields=["distinct_from"])
+        account.distinct_from = sorted({*account.distinct_from, counterpart.pk})
+        account.save(update_fields=["distinct_from"])
     record_event(
         MARKED_NOT_DUPLICATE,
         person,

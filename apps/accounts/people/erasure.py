@@ -77,7 +77,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
         cursor.execute("SELECT changed, entries, digest FROM erase_person(%s)", [person.pk])
         changed_count, entries, digest = cursor.fetchone()
     person.refresh_from_db()
-    for related_manager in (person.holdings, person.substitutes_for, person.tokens):
+    for related_manager in (person.role_assignments, person.substitutes_for, person.tokens):
         related_manager.all().delete()
     for cleanup in _cleanup_hooks:
         cleanup(person)

@@ -49,7 +49,7 @@ def build_people_context(request: Request) -> dict[str, Any]:
 
 def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, Any]:
     overview, invited_state = role_pages.build_overview(request.person), Membership.INVITED
-    without_role = all_people.filter(active=True, holdings=None)
+    without_role = all_people.filter(active=True, role_assignments=None)
     former_members = all_people.filter(active=False).exclude(membership=invited_state)
     return {
         "active_roles": search_list(
@@ -93,7 +93,12 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
         "assigned_roles": [role for role in roles if role.pk in held_role_ids],
         "available_roles": [role for role in roles if role.pk not in held_role_ids],
         "permission_labels": sorted(
-            {PERMISSION_LABELS[permission] for role in roles if role.pk in held_role_ids for permission in role.rights}
+            {
+                PERMISSION_LABELS[permission]
+                for role in roles
+                if role.pk in held_role_ids
+                for permission in role.permission_codes
+            }
         ),
         "is_active_or_invited": person.active or person.is_invited,
         "has_accepted": has_accepted,  # the account is private until they accept

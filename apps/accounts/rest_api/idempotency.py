@@ -18,7 +18,7 @@ from django.http import HttpRequest, HttpResponse, RawPostDataException
 from django.utils import timezone
 from ninja.responses import NinjaJSONEncoder, Status
 
-from apps.accounts.models import IdempotentAnswer, Token
+from apps.accounts.models import IdempotentResponse, Token
 from apps.accounts.requests import Request
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
@@ -65,7 +65,7 @@ def _wrap_view(view: Callable[..., Any], prepare_action: Callable[..., Callable[
         try:
             return _run_and_store(claim, prepare_action(request, *args, **kwargs))
         except BaseException:
-            IdempotentAnswer.objects.filter(pk=claim.pk, status=None).delete()
+            IdempotentResponse.objects.filter(pk=claim.pk, status=None).delete()
             raise
 
     wrapper.__signature__ = inspect.signature(view, eval_str=True)  # type: ignore[attr-defined]
@@ -73,10 +73,10 @@ def _wrap_view(view: Callable[..., Any], prepare_action: Callable[..., Callable[
     return wrapper
 
 
-def _run_and_store(claim: IdempotentAnswer, action: Callable[[], Any]) -> HttpResponse:
+def _run_and_store(claim: IdempotentResponse, action: Callable[[], Any]) -> HttpResponse:
     with transaction.atomic():
         response = _to_response(action())
-        pending_claim = IdempotentAnswer.objects.filter(pk=claim.pk, status=None)
+        pending_claim = IdempotentResponse.objects.filter(pk=claim.pk, status=None)
         body = getattr(response, "kept", response.content.decode())  # one-time secrets are not stored
         if not pending_claim.update(status=response.status_code, body=body):
             raise ApplicationError(
@@ -86,11 +86,11 @@ def _run_and_store(claim: IdempotentAnswer, action: Callable[[], Any]) -> HttpRe
     return response
 
 
-def _claim_key(token: Token, key: str, digest: str) -> IdempotentAnswer:
+def _claim_key(token: Token, key: str, digest: str) -> IdempotentResponse:
     """Return our new claim on the key, or the completed one from the first call. Raises a 409 or 422 error."""
-    new_claim = IdempotentAnswer(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
-    IdempotentAnswer.objects.bulk_create([new_claim], ignore_conflicts=True)
-    stored_claim = IdempotentAnswer.objects.filter(token=token, key=key).first()
+    new_claim = IdempotentResponse(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
+    IdempotentResponse.objects.bulk_create([new_claim], ignore_conflicts=True)
+    stored_claim = IdempotentResponse.objects.filter(token=token, key=key).first()
     if stored_claim is None:  # the conflicting claim was released in the meantime
         return _claim_key(token, key, digest)
     if stored_claim.request_digest != digest:

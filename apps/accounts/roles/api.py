@@ -132,7 +132,7 @@ def create_role(request: Request, body: NewRole) -> Status:
 def change_role(request: Request, slug: str, body: RoleChange) -> dict[str, Any]:
     """Permission changes apply from each member's next request."""
     role = _get_role_for_update(request, slug)
-    current_fields = {"name": role.name, "duties": role.duties, "rights": role.rights}
+    current_fields = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
     changes.change_role(
         role, by=rest_api.require_person(request), **{**current_fields, **body.model_dump(exclude_none=True)}
     )

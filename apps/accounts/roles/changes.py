@@ -14,7 +14,7 @@ from apps.accounts import grants
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANT_CHANGED, ROLE_SUBSTITUTES_CHANGED
 from apps.accounts.grants import reject_self_escalation
-from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleHolding, Substitute
+from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleAssignment, Substitute
 from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.permissions import may
 from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label
@@ -38,7 +38,7 @@ def create_role(
     may(by, ADMINISTER, organisation).raise_if_denied()
     _lock_organisation(organisation.pk)
     role = Role(organisation=organisation, name=name.strip(), slug=(slug or slugify(name)).lower(), duties=duties)
-    role.rights = _clean_permissions(rights, ALL_PERMISSIONS)
+    role.permission_codes = _clean_permissions(rights, ALL_PERMISSIONS)
     _validate_role(role)
     role.group = grants.create_group(role)
     try:
@@ -47,7 +47,7 @@ def create_role(
     except IntegrityError as error:
         raise InvalidInputError(f"slug: a role with the slug {role.slug} already exists.", field="slug") from error
     grants.sync_permissions([role])
-    record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=_format_permissions(role.rights))
+    record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=_format_permissions(role.permission_codes))
     return role
 
 
@@ -60,7 +60,9 @@ def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by
     """
     may(by, ADMINISTER, role).raise_if_denied()
     role = _lock_role(role)
-    gained_permissions = _get_effective_gain(role, set(_clean_permissions(rights, ALL_PERMISSIONS)) - set(role.rights))
+    gained_permissions = _get_effective_gain(
+        role, set(_clean_permissions(rights, ALL_PERMISSIONS)) - set(role.permission_codes)
+    )
     arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(rights)}
     change = SensitiveChange(
         action="role.change",
@@ -83,12 +85,15 @@ def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
 
 def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by: Person | System) -> Role:
     old_name, role.name, role.duties = role.name, name.strip(), duties.strip()
-    old_permissions, role.rights = set(role.rights), _clean_permissions(rights, ALL_PERMISSIONS)
+    old_permissions, role.permission_codes = set(role.permission_codes), _clean_permissions(rights, ALL_PERMISSIONS)
     _validate_role(role)
-    gained_permissions, lost_permissions = set(role.rights) - old_permissions, old_permissions - set(role.rights)
+    gained_permissions, lost_permissions = (
+        set(role.permission_codes) - old_permissions,
+        old_permissions - set(role.permission_codes),
+    )
     if ADMINISTER in lost_permissions:
         _require_other_admin_role(role)
-    role.save(update_fields=["name", "duties", "rights"])
+    role.save(update_fields=["name", "duties", "permission_codes"])
     grants.sync_permissions([role])
     record_event(
         ROLE_CHANGED,
@@ -98,7 +103,7 @@ def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by:
         before=old_name,
         gained=sorted(gained_permissions),
         lost=sorted(lost_permissions),
-        deeds=_format_permissions(role.rights),
+        deeds=_format_permissions(role.permission_codes),
     )
     return role
 
@@ -115,9 +120,11 @@ def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | Sy
     role = _lock_role(role)
     scope_field = "service" if get_model_label(target) == SERVICE_LABEL else "environment"
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first()
-    added_permissions = set(_clean_permissions(rights, SCOPED_PERMISSIONS)) - set(grant.rights if grant else ())
+    added_permissions = set(_clean_permissions(rights, SCOPED_PERMISSIONS)) - set(
+        grant.permission_codes if grant else ()
+    )
     reject_self_escalation(by, role, added_permissions)
-    gained_permissions = _get_effective_gain(role, added_permissions - set(role.rights))
+    gained_permissions = _get_effective_gain(role, added_permissions - set(role.permission_codes))
     arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(rights)}
     change = SensitiveChange(
         action="role.grant",
@@ -144,8 +151,11 @@ def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
         organisation_id=role.organisation_id, role=role, **{scope_field: target}
     )
-    old_permissions, grant.rights = set(grant.rights), _clean_permissions(rights, SCOPED_PERMISSIONS)
-    if grant.rights:
+    old_permissions, grant.permission_codes = (
+        set(grant.permission_codes),
+        _clean_permissions(rights, SCOPED_PERMISSIONS),
+    )
+    if grant.permission_codes:
         grant.save()
     elif not grant._state.adding:
         grant.delete()
@@ -156,10 +166,10 @@ def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str
         by=by,
         name=role.name,
         place=str(target),
-        deeds=_format_permissions(grant.rights),
+        deeds=_format_permissions(grant.permission_codes),
         had=sorted(old_permissions),
     )
-    return grant if grant.rights else None
+    return grant if grant.permission_codes else None
 
 
 @transaction.atomic
@@ -179,9 +189,9 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
             raise InvalidInputError("people: not found.", code="unknown_reference", field="people")
     existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
     if any(person.pk == by.pk and person.pk not in existing_ids for person in substitutes):
-        reject_self_escalation(by, role, set(role.rights), self_assigning=True)
+        reject_self_escalation(by, role, set(role.permission_codes), self_assigning=True)
     added_names = [person.name for person in substitutes if person.pk not in existing_ids]
-    affected_permissions = frozenset(role.rights) if added_names else frozenset()
+    affected_permissions = frozenset(role.permission_codes) if added_names else frozenset()
     arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
     change = SensitiveChange(
         action="role.substitutes",
@@ -223,7 +233,7 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
 
 def _get_effective_gain(role: Role, rights: Iterable[str]) -> frozenset[str]:
     """Return the given permissions, or none if the role has no holders, group mappings or substitutes."""
-    referencing_models = (RoleHolding, GroupMapping, Substitute)
+    referencing_models = (RoleAssignment, GroupMapping, Substitute)
     return (
         frozenset(rights)
         if any(model.objects.filter(role=role).exists() for model in referencing_models)
@@ -259,8 +269,8 @@ def _clean_permissions(rights: Iterable[str], allowed: frozenset[str]) -> list[s
 
 def _require_other_admin_role(role: Role) -> None:
     """Raise ApplicationError unless an active person has ADMINISTER through another role."""
-    other_assignments = RoleHolding.objects.filter(
-        organisation_id=role.organisation_id, role__rights__contains=[ADMINISTER], person__active=True
+    other_assignments = RoleAssignment.objects.filter(
+        organisation_id=role.organisation_id, role__permission_codes__contains=[ADMINISTER], person__active=True
     ).exclude(role=role)
     if not other_assignments.exists():
         raise ApplicationError(
@@ -277,7 +287,7 @@ def _format_permissions(rights: Iterable[str]) -> str:
 
 def _validate_role(role: Role) -> None:
     try:
-        role.clean_fields(exclude={"organisation", "group", "rights"})
+        role.clean_fields(exclude={"organisation", "group", "permission_codes"})
     except ValidationError as error:
         field, error_messages = next(iter(error.message_dict.items()))
         raise InvalidInputError(f"{field}: {error_messages[0]}", field=field) from error

@@ -12,7 +12,7 @@ from apps.accounts.actors import Actor, Principal
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.events import GROUP_CLAIM_OVERAGE, GROUP_MAPPED, GROUP_SYNC_SKIPPED, GROUP_UNMAPPED
 from apps.accounts.grants import get_role_permissions
-from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleHolding
+from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -73,7 +73,7 @@ def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group)
     if GroupMapping.objects.filter(role=role, provider=PROVIDER).exists():
         return
-    for holding in RoleHolding.objects.filter(role=role, source=PROVIDER).select_related("person"):
+    for holding in RoleAssignment.objects.filter(role=role, source=PROVIDER).select_related("person"):
         _revoke_sso_role(holding.person, role, by)
 
 
@@ -90,7 +90,7 @@ def sync_roles(person: Person, *, groups: frozenset[str] | None) -> None:
     desired_roles = {
         mapping.role_id: mapping.role for mapping in mappings.select_related("role") if mapping.group in groups
     }
-    sso_assignments = RoleHolding.objects.filter(person=person, source=PROVIDER).select_related("role")
+    sso_assignments = RoleAssignment.objects.filter(person=person, source=PROVIDER).select_related("role")
     for assignment in sso_assignments:
         if assignment.role_id not in desired_roles:
             _revoke_sso_role(person, assignment.role, SYSTEM)

@@ -46,9 +46,9 @@ def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
     prefetched_role: Any = staffing.role
     return {
         "staffing": staffing,
-        "permission_labels": _get_permission_labels(staffing.role.rights),
+        "permission_labels": _get_permission_labels(staffing.role.permission_codes),
         "scoped_grants": [
-            (grant, _get_permission_labels(grant.rights))
+            (grant, _get_permission_labels(grant.permission_codes))
             for grant in prefetched_role.prefetched_grants
             if can_see(viewer, grant)
         ],

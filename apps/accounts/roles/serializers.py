@@ -35,9 +35,9 @@ def person_as_json(person: Person, viewer: Principal) -> dict[str, Any]:
 
 def annotate_holder_ids(roles: QuerySet[Role]) -> QuerySet[Role]:
     """Annotate roles from `pages.get_roles` with `holder_ids`, the active holders ordered by name."""
-    person_id = Cast("holdings__person", TextField())
+    person_id = Cast("assignments__person", TextField())
     holder_ids = ArrayAgg(
-        person_id, filter=Q(holdings__person__active=True), order_by="holdings__person__name", default=[]
+        person_id, filter=Q(assignments__person__active=True), order_by="assignments__person__name", default=[]
     )
     return roles.annotate(holder_ids=holder_ids)
 
@@ -49,7 +49,7 @@ def role_as_json(role: Any, viewer: Principal) -> dict[str, Any]:
         "slug": role.slug,
         "name": role.name,
         "duties": role.duties,
-        "rights": role.rights,
+        "rights": role.permission_codes,
         "grants": [_serialize_grant(grant) for grant in role.prefetched_grants if can_see(viewer, grant)],
         "people": role.holder_ids,
         "substitutes": [str(substitute.person_id) for substitute in role.prefetched_substitutes],
@@ -60,4 +60,4 @@ def role_as_json(role: Any, viewer: Principal) -> dict[str, Any]:
 def _serialize_grant(grant: Any) -> dict[str, Any]:
     service = grant.service or grant.environment.service
     environment = grant.environment.name if grant.environment else None
-    return {"service": service.slug, "environment": environment, "rights": grant.rights}
+    return {"service": service.slug, "environment": environment, "rights": grant.permission_codes}

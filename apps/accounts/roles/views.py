@@ -96,7 +96,7 @@ def _get_role_for_update(request: Request, slug: str) -> Role:
 def _render_role(request: Request, role: Role, *, status: int = 200, **bound_forms: Any) -> HttpResponse:
     context = pages.build_role_context(role, request.person)
     if context["may_administer"]:
-        initial = {"name": role.name, "duties": role.duties, "rights": role.rights}
+        initial = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
         context |= {
             "role_form": RoleForm(initial=initial, auto_id="role_%s"),
             "grant_form": GrantForm(request.person, auto_id="grant_%s"),

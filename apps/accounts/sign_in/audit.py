@@ -49,7 +49,7 @@ def record_sign_out(user: Any) -> None:
 def queue_failure(request: HttpRequest, email: str, reason: str) -> None:
     """Store a failed attempt for a worker to record. Behaves the same whether or not the account exists."""
     client_ip = rate_limits.get_client_ip(request)[:60]
-    FailedSignIn.objects.create(email=email.strip().lower()[:254], came_from=client_ip, because=reason)
+    FailedSignIn.objects.create(email=email.strip().lower()[:254], ip_address=client_ip, reason=reason)
 
 
 def record_queued_failures() -> int:
@@ -80,8 +80,8 @@ def _record_failures_for(email: str) -> int:
             by=SYSTEM,
             name=person.name,
             tries=f"{len(attempts)} attempts" if is_plural else "An attempt",
-            reasons=_join_unique(attempt.because for attempt in attempts),
-            places=_join_unique(attempt.came_from or "localhost" for attempt in attempts),
+            reasons=_join_unique(attempt.reason for attempt in attempts),
+            places=_join_unique(attempt.ip_address or "localhost" for attempt in attempts),
             count=len(attempts),
             since=attempts[0].at,
             until=attempts[-1].at,

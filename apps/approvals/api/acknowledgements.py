@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from ninja import Query, Router, Status
 
 from apps.accounts import rest_api
-from apps.approvals.models import Debt
+from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import acknowledgements
 
 router = Router(tags=["approvals"])
@@ -35,20 +35,23 @@ def create_acknowledgement(request: HttpRequest, id: str) -> Status:
     acknowledgement = acknowledgements.acknowledge(
         acknowledgements.get_acknowledgement_or_404(request, person, id), by=person
     )
-    return Status(201, as_json(Debt.objects.select_related("question", "person").get(pk=acknowledgement.pk)))
+    return Status(
+        201,
+        as_json(PendingAcknowledgement.objects.select_related("approval_request", "person").get(pk=acknowledgement.pk)),
+    )
 
 
-def as_json(acknowledgement: Debt) -> dict[str, Any]:
+def as_json(acknowledgement: PendingAcknowledgement) -> dict[str, Any]:
     """Serialize an acknowledgement: who must acknowledge what, and by when."""
     return {
         "id": str(acknowledgement.pk),
-        "approval": str(acknowledgement.question_id),
-        "title": acknowledgement.question.title,
+        "approval": str(acknowledgement.approval_request_id),
+        "title": acknowledgement.approval_request.title,
         "person": acknowledgement.person.email,
         "role": acknowledgement.role,
-        "because": acknowledgement.because,
-        "owed_at": acknowledgement.owed_at,
+        "because": acknowledgement.reason,
+        "owed_at": acknowledgement.created_at,
         "due_at": acknowledgement.due_at,
         "acknowledged_at": acknowledgement.acknowledged_at,
-        "html_url": settings.BASE_URL + acknowledgement.question.url,
+        "html_url": settings.BASE_URL + acknowledgement.approval_request.url,
     }

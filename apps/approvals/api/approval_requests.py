@@ -8,7 +8,7 @@ from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import as_json
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests import reminders
@@ -57,7 +57,7 @@ def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
     """The last required approval triggers the requested action."""
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
-    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     if body.plan_hash is None and approval_request.kind == "rollback.start":
         raise InvalidInputError("plan_hash: required. Provide the hash of the plan you reviewed.", field="plan_hash")
     approval_requests.vote(
@@ -70,7 +70,7 @@ def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
         accepts=body.accepts,
         confirm=body.confirm,
     )
-    return Status(201, as_json(Question.objects.get(pk=approval_request.pk)))
+    return Status(201, as_json(ApprovalRequest.objects.get(pk=approval_request.pk)))
 
 
 @router.delete("/approvals/{id}/votes/mine", response=dict, summary="Withdraw your decision")
@@ -78,9 +78,9 @@ def delete_vote(request: HttpRequest, id: str) -> dict[str, Any]:
     """You can withdraw a decision until it takes effect, then submit a new one. Repeating the request has no effect."""
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
-    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     approval_requests.withdraw_vote(get_own_vote(approval_request, person), by=person)
-    return as_json(Question.objects.get(pk=approval_request.pk))
+    return as_json(ApprovalRequest.objects.get(pk=approval_request.pk))
 
 
 @router.post("/approvals/{id}/reminders", response={201: dict}, summary="Remind pending approvers")
@@ -93,7 +93,7 @@ def create_reminder(request: HttpRequest, id: str, body: Reminder) -> Status:
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     missing_roles = reminders.remind(approval_request, by=person, slot_position=body.seat)
     return Status(
         201,

@@ -12,7 +12,7 @@ from apps.accounts.dual_control import pending_changes_as_json
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import BreakGlass, Question
+from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.timeline.exceptions import ForbiddenError
 
 router = Router(tags=["approvals"])
@@ -73,7 +73,7 @@ def create_review(request: HttpRequest, id: str, body: Review) -> Status:
 @rest_api.idempotent
 def create_start(request: HttpRequest, id: str) -> Status:
     """Always returns 403 `forbidden`, because break-glass requires a browser session."""
-    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     raise ForbiddenError(BROWSER_ONLY_MESSAGE, approval=str(approval_request.pk))
 
 
@@ -86,7 +86,7 @@ def as_json(session: BreakGlass) -> dict[str, Any]:
         "reason": session.reason,
         "opened_at": session.opened_at,
         "ends_at": session.ends_at,
-        "started": [str(approval_request.pk) for approval_request in session.questions.all()],
+        "started": [str(approval_request.pk) for approval_request in session.approval_requests.all()],
         "reviewed_at": session.reviewed_at,
         "reviewed_by": session.reviewed_by.email if session.reviewed_by else None,
         "review": session.review,

@@ -211,23 +211,24 @@ class _RuleSerializer:
     def as_json(self, rule: Rule) -> dict[str, Any]:
         environment = rule.environment
         service = environment.service if environment else rule.service
-        condition_fields = (
-            "name",
-            "because",
-            "active",
-            "kinds",
-            "severities",
-            "procedures",
-            "environment_kinds",
-            "impacts",
-        )
-        timing_fields = ("due_minutes", "expires_minutes", "ladder", "told_after", "told_within_minutes")
         return {
             "id": str(rule.pk),
-            **{name: getattr(rule, name) for name in (*condition_fields, *timing_fields)},
-            "all_of": rule.demand.get("all_of", []),
-            "any_of": rule.demand.get("any_of", []),
-            "needed": rule.demand.get("needed", 1),
+            "name": rule.name,
+            "because": rule.reason,
+            "active": rule.active,
+            "kinds": rule.kinds,
+            "severities": rule.severities,
+            "procedures": rule.procedures,
+            "environment_kinds": rule.environment_kinds,
+            "impacts": rule.impacts,
+            "due_minutes": rule.due_minutes,
+            "expires_minutes": rule.expires_minutes,
+            "ladder": rule.escalation_policy,
+            "told_after": rule.acknowledgement_roles,
+            "told_within_minutes": rule.acknowledgement_minutes,
+            "all_of": rule.required_approvers.get("all_of", []),
+            "any_of": rule.required_approvers.get("any_of", []),
+            "needed": rule.required_approvers.get("needed", 1),
             "service": service.slug if service else None,
             "environment": environment.name if environment else None,
             "says": describe_rule(rule, self.names_by_role),

@@ -7,12 +7,12 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import BreakGlass, Question
+from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.vote_consumption import consume_votes
@@ -26,7 +26,7 @@ from apps.timeline.exceptions import ALLOWED, ApplicationError, ForbiddenError, 
 ACKNOWLEDGE_WITHIN_MINUTES = 60
 
 
-def may_bypass_approval(person: Person, approval_request: Question, *, now: Any) -> PermissionResult:
+def may_bypass_approval(person: Person, approval_request: ApprovalRequest, *, now: Any) -> PermissionResult:
     """Check whether `person` could start the request at `now`, under an open or a new break-glass session."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers is None or not handlers.allows_break_glass or approval_request.environment_id is None:
@@ -44,7 +44,7 @@ def may_bypass_approval(person: Person, approval_request: Question, *, now: Any)
 
 @transaction.atomic
 def start_without_approval(
-    approval_request: Question,
+    approval_request: ApprovalRequest,
     *,
     by: Person,
     content_hash: str,
@@ -57,7 +57,7 @@ def start_without_approval(
     Opens a session with `reason` if none is open. The content hash and accepted data loss are checked as usual. The
     caller must have reauthenticated the person in a browser.
     """
-    approval_request = Question.objects.select_for_update().get(
+    approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     if by.organisation_id != approval_request.organisation_id or by.pk != approval_request.requester_id:
@@ -85,7 +85,7 @@ def start_without_approval(
     return session
 
 
-def _record_bypass(approval_request: Question, session: BreakGlass, by: Person) -> None:
+def _record_bypass(approval_request: ApprovalRequest, session: BreakGlass, by: Person) -> None:
     """Record who was bypassed, and create a pending acknowledgement for each of them."""
     bypassed_holders = _list_bypassed_holders(approval_request)
     names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "none"
@@ -107,7 +107,7 @@ def _record_bypass(approval_request: Question, session: BreakGlass, by: Person) 
     )
 
 
-def _list_bypassed_holders(approval_request: Question) -> list[RoleHolding]:
+def _list_bypassed_holders(approval_request: ApprovalRequest) -> list[RoleAssignment]:
     """Return the role holders who could have filled an open slot, excluding those who voted."""
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
     holders = [

@@ -185,16 +185,20 @@ def get_unreviewed(organisation_id: Any) -> QuerySet[BreakGlass]:
 
 def get_sessions(organisation_id: Any) -> QuerySet[BreakGlass]:
     """Return all sessions, latest first, with the relations that pages display."""
-    sessions = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related("questions")
+    sessions = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related("approval_requests")
     return sessions.select_related("person", "reviewed_by", "environment__service", "incident")
 
 
 def _get_enabler_id(organisation_id: Any) -> Any:
     """Return the ID of the person whose request to enable break-glass was last approved. Postgres checks the same."""
     changes = ControlChange.objects.filter(
-        organisation_id=organisation_id, deed=ENABLE_ACTION, question__state="granted"
+        organisation_id=organisation_id, action=ENABLE_ACTION, approval_request__state="granted"
     )
-    return changes.order_by("-question__decided_at").values_list("question__requester_id", flat=True).first()
+    return (
+        changes.order_by("-approval_request__decided_at")
+        .values_list("approval_request__requester_id", flat=True)
+        .first()
+    )
 
 
 def _lock_organisation(organisation_id: Any) -> Organisation:

@@ -10,10 +10,10 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.rest_api import get_or_404
 from apps.approvals import events
-from apps.approvals.models import Debt, Question
+from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.rules.slots import join_names
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
@@ -23,13 +23,13 @@ BATCH_SIZE = 100
 
 
 def require_from_roles(
-    approval_request: Question, roles: Sequence[str], *, within_minutes: float, reason: str
-) -> list[Debt]:
+    approval_request: ApprovalRequest, roles: Sequence[str], *, within_minutes: float, reason: str
+) -> list[PendingAcknowledgement]:
     """Require an acknowledgement within `within_minutes` from each active holder of `roles` but the requester.
 
     A person with several of the roles gets only one.
     """
-    assignments = RoleHolding.objects.filter(
+    assignments = RoleAssignment.objects.filter(
         organisation_id=approval_request.organisation_id, role__slug__in=list(roles), person__active=True
     )
     holders = assignments.exclude(person_id=approval_request.requester_id).select_related("person", "role")
@@ -37,22 +37,22 @@ def require_from_roles(
 
 
 def require_from_holders(
-    approval_request: Question, holders: Iterable[RoleHolding], *, within_minutes: float, reason: str
-) -> list[Debt]:
+    approval_request: ApprovalRequest, holders: Iterable[RoleAssignment], *, within_minutes: float, reason: str
+) -> list[PendingAcknowledgement]:
     """Create one pending acknowledgement per person, and record a single event that lists them."""
     holders_by_person = {
         holder.person_id: holder
         for holder in sorted(holders, key=lambda candidate: (candidate.person.name, candidate.role.name))
     }
     due_at = database_now() + timedelta(minutes=within_minutes)
-    acknowledgements = Debt.objects.bulk_create(
-        Debt(
+    acknowledgements = PendingAcknowledgement.objects.bulk_create(
+        PendingAcknowledgement(
             organisation_id=approval_request.organisation_id,
-            question=approval_request,
+            approval_request=approval_request,
             incident_id=approval_request.incident_id,
             person=holder.person,
             role=holder.role.slug,
-            because=reason[:300],
+            reason=reason[:300],
             due_at=due_at,
         )
         for holder in holders_by_person.values()
@@ -75,11 +75,11 @@ def require_from_holders(
 
 
 @transaction.atomic
-def acknowledge(acknowledgement: Debt, *, by: Person) -> Debt:
+def acknowledge(acknowledgement: PendingAcknowledgement, *, by: Person) -> PendingAcknowledgement:
     """Mark the actor's own acknowledgement as given. Idempotent."""
     acknowledgement = (
-        Debt.objects.select_for_update(of=["self"])
-        .select_related("question")
+        PendingAcknowledgement.objects.select_for_update(of=["self"])
+        .select_related("approval_request")
         .get(pk=acknowledgement.pk, organisation_id=acknowledgement.organisation_id)
     )
     if acknowledgement.person_id != by.pk:
@@ -90,36 +90,40 @@ def acknowledge(acknowledgement: Debt, *, by: Person) -> Debt:
     acknowledgement.save(update_fields=["acknowledged_at"])
     record_event(
         events.ACKNOWLEDGED,
-        acknowledgement.question,
+        acknowledgement.approval_request,
         by=by,
         incident=acknowledgement.incident_id,
-        title=acknowledgement.question.title,
+        title=acknowledgement.approval_request.title,
     )
     return acknowledgement
 
 
-def get_pending_for_person(person: Person) -> QuerySet[Debt]:
+def get_pending_for_person(person: Person) -> QuerySet[PendingAcknowledgement]:
     """Return the person's pending acknowledgements, most urgent first."""
-    pending_acknowledgements = Debt.objects.filter(person=person, acknowledged_at=None)
-    return pending_acknowledgements.select_related("question__requester", "incident", "person").order_by("due_at")
+    pending_acknowledgements = PendingAcknowledgement.objects.filter(person=person, acknowledged_at=None)
+    return pending_acknowledgements.select_related("approval_request__requester", "incident", "person").order_by(
+        "due_at"
+    )
 
 
-def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: Any) -> Debt:
+def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: Any) -> PendingAcknowledgement:
     """Return an acknowledgement by ID. The person's own pending ones are exempt from visibility checks."""
     own_acknowledgement = next(
         (acknowledgement for acknowledgement in get_pending_for_person(person) if str(acknowledgement.pk) == str(pk)),
         None,
     )
-    return own_acknowledgement or get_or_404(Debt, request, pk=pk)
+    return own_acknowledgement or get_or_404(PendingAcknowledgement, request, pk=pk)
 
 
-def get_pending_for_incident(incident_id: Any) -> QuerySet[Debt]:
+def get_pending_for_incident(incident_id: Any) -> QuerySet[PendingAcknowledgement]:
     """Return the incident's pending acknowledgements from active people."""
-    pending_acknowledgements = Debt.objects.filter(incident_id=incident_id, acknowledged_at=None, person__active=True)
-    return pending_acknowledgements.select_related("person", "question").order_by("due_at", "person__name")
+    pending_acknowledgements = PendingAcknowledgement.objects.filter(
+        incident_id=incident_id, acknowledged_at=None, person__active=True
+    )
+    return pending_acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
 
 
-def list_person_names(acknowledgements: Iterable[Debt]) -> list[str]:
+def list_person_names(acknowledgements: Iterable[PendingAcknowledgement]) -> list[str]:
     """Return the names of the people concerned, each person once."""
     return list(
         {acknowledgement.person_id: acknowledgement.person.name for acknowledgement in acknowledgements}.values()
@@ -128,14 +132,18 @@ def list_person_names(acknowledgements: Iterable[Debt]) -> list[str]:
 
 def record_overdue() -> int:
     """Record one event per overdue acknowledgement and return the count. Deactivated people are skipped."""
-    unreported = Debt.objects.filter(acknowledged_at=None, overdue_recorded_at=None, person__active=True)
+    unreported = PendingAcknowledgement.objects.filter(
+        acknowledged_at=None, overdue_recorded_at=None, person__active=True
+    )
     overdue_ids = unreported.filter(due_at__lte=database_now()).values_list("pk", flat=True)[:BATCH_SIZE]
     return sum(_mark_overdue(pk) for pk in list(overdue_ids))
 
 
 @transaction.atomic
 def _mark_overdue(pk: Any) -> int:
-    queryset = Debt.objects.select_for_update(skip_locked=True, of=["self"]).select_related("person", "question")
+    queryset = PendingAcknowledgement.objects.select_for_update(skip_locked=True, of=["self"]).select_related(
+        "person", "approval_request"
+    )
     acknowledgement = queryset.filter(pk=pk, acknowledged_at=None, overdue_recorded_at=None).first()
     if acknowledgement is None:
         return 0
@@ -143,12 +151,12 @@ def _mark_overdue(pk: Any) -> int:
     acknowledgement.save(update_fields=["overdue_recorded_at"])
     record_event(
         events.ACKNOWLEDGEMENT_OVERDUE,
-        acknowledgement.question,
+        acknowledgement.approval_request,
         by=SYSTEM,
         incident=acknowledgement.incident_id,
-        title=acknowledgement.question.title,
+        title=acknowledgement.approval_request.title,
         name=acknowledgement.person.name,
         person=acknowledgement.person_id,
-        url=acknowledgement.question.url,
+        url=acknowledgement.approval_request.url,
     )
     return 1

@@ -10,7 +10,7 @@ from django.db import transaction
 
 from apps.accounts.on_call.schedule import get_role_contacts
 from apps.approvals import events
-from apps.approvals.models import Question, Rung
+from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -20,14 +20,14 @@ BATCH_SIZE = 100
 
 
 def create_levels(
-    approval_request: Question, escalation_policy: Sequence[Mapping[str, Any]], requested_at: datetime
+    approval_request: ApprovalRequest, escalation_policy: Sequence[Mapping[str, Any]], requested_at: datetime
 ) -> None:
     """Create one escalation level per policy entry ({"minutes", "roles"}), timed from `requested_at`."""
     sorted_levels = sorted(escalation_policy, key=lambda level: level["minutes"])
-    Rung.objects.bulk_create(
-        Rung(
+    EscalationLevel.objects.bulk_create(
+        EscalationLevel(
             organisation_id=approval_request.organisation_id,
-            question=approval_request,
+            approval_request=approval_request,
             position=position,
             roles=list(level["roles"]),
             at=requested_at + timedelta(minutes=level["minutes"]),
@@ -39,17 +39,21 @@ def create_levels(
 def escalate_due() -> int:
     """Mark each due escalation level of an open request as reached, once, and return the count."""
     now = database_now()
-    due_levels = Rung.objects.filter(question__state="open", question__expires_at__gt=now, at__lte=now, reached_at=None)
-    request_ids = list(due_levels.order_by("at").values_list("question_id", flat=True)[:BATCH_SIZE])
+    due_levels = EscalationLevel.objects.filter(
+        approval_request__state="open", approval_request__expires_at__gt=now, at__lte=now, reached_at=None
+    )
+    request_ids = list(due_levels.order_by("at").values_list("approval_request_id", flat=True)[:BATCH_SIZE])
     return sum(_escalate_request(request_id, now) for request_id in dict.fromkeys(request_ids))
 
 
 @transaction.atomic
 def _escalate_request(request_id: Any, now: datetime) -> int:
-    approval_request = Question.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    approval_request = (
+        ApprovalRequest.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    )
     if approval_request is None:
         return 0
-    due_levels = list(approval_request.rungs.filter(at__lte=now, reached_at=None))
+    due_levels = list(approval_request.escalation_levels.filter(at__lte=now, reached_at=None))
     for level in due_levels:
         level.reached_at = now
         level.save(update_fields=["reached_at"])
@@ -57,7 +61,7 @@ def _escalate_request(request_id: Any, now: datetime) -> int:
     return len(due_levels)
 
 
-def _record_escalation(approval_request: Question, level: Rung) -> None:
+def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel) -> None:
     """Record the escalated roles and people. This event triggers their notifications.
 
     For a role with an on-call rotation, only the person on call is notified.
@@ -81,6 +85,6 @@ def _record_escalation(approval_request: Question, level: Rung) -> None:
         roles=join_names(role_labels, "and"),
         rung=level.position,
         url=approval_request.url,
-        minutes=round((level.at - approval_request.asked_at).total_seconds() / 60),
+        minutes=round((level.at - approval_request.requested_at).total_seconds() / 60),
         people=sorted({str(person.pk) for contacts in contacts_by_role.values() for person in contacts.people}),
     )

@@ -7,7 +7,7 @@ from typing import Any
 from django.db import transaction
 
 from apps.approvals import events, permissions, substitutes
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, escalation, lapsed_votes
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -17,7 +17,7 @@ from apps.timeline.clock import database_now
 def process_deadlines() -> int:
     """Expire requests, report overdue ones once, withdraw lapsed votes and escalate. Return the number of changes."""
     now = database_now()
-    open_requests = Question.objects.filter(state="open")
+    open_requests = ApprovalRequest.objects.filter(state="open")
     expired_ids = list(open_requests.filter(expires_at__lte=now).values_list("pk", flat=True)[:100])
     overdue = open_requests.filter(due_at__lte=now, overdue_recorded_at=None, expires_at__gt=now)
     overdue_ids = list(overdue.values_list("pk", flat=True)[:100])
@@ -28,7 +28,9 @@ def process_deadlines() -> int:
 
 @transaction.atomic
 def _expire_request(request_id: Any) -> int:
-    approval_request = Question.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    approval_request = (
+        ApprovalRequest.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    )
     if approval_request is None:
         return 0
     close(approval_request, "expired")
@@ -44,7 +46,7 @@ def _expire_request(request_id: Any) -> int:
 @transaction.atomic
 def _mark_overdue(request_id: Any) -> int:
     """Record once that an open request is overdue. Return 1 if recorded, or 0 if it is locked or already handled."""
-    unreported = Question.objects.select_for_update(skip_locked=True).filter(
+    unreported = ApprovalRequest.objects.select_for_update(skip_locked=True).filter(
         pk=request_id, state="open", overdue_recorded_at=None
     )
     approval_request = unreported.first()

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.timeline.audit_log import System
 from apps.timeline.clock import database_now
 
@@ -27,10 +27,10 @@ class DecisionHandlers:
     True if the requester may start it under break-glass.
     """
 
-    granted: Callable[[Question, Person | System], None]
-    rejected: Callable[[Question, Person], None] | None = None
-    expired: Callable[[Question], None] | None = None
-    facts: Callable[[Question], Sequence[Fact]] | None = None
+    granted: Callable[[ApprovalRequest, Person | System], None]
+    rejected: Callable[[ApprovalRequest, Person], None] | None = None
+    expired: Callable[[ApprovalRequest], None] | None = None
+    facts: Callable[[ApprovalRequest], Sequence[Fact]] | None = None
     consumes_votes: bool = True
     allows_break_glass: bool = False
 
@@ -41,10 +41,10 @@ DECISION_HANDLERS: dict[str, DecisionHandlers] = {}
 def register_decision_handlers(
     kind: str,
     *,
-    granted: Callable[[Question, Person | System], None],
-    rejected: Callable[[Question, Person], None] | None = None,
-    expired: Callable[[Question], None] | None = None,
-    facts: Callable[[Question], Sequence[Fact]] | None = None,
+    granted: Callable[[ApprovalRequest, Person | System], None],
+    rejected: Callable[[ApprovalRequest, Person], None] | None = None,
+    expired: Callable[[ApprovalRequest], None] | None = None,
+    facts: Callable[[ApprovalRequest], Sequence[Fact]] | None = None,
     consumes_votes: bool = True,
     allows_break_glass: bool = False,
 ) -> None:
@@ -55,13 +55,13 @@ def register_decision_handlers(
     DECISION_HANDLERS[kind] = DecisionHandlers(granted, rejected, expired, facts, consumes_votes, allows_break_glass)
 
 
-def get_facts(approval_request: Question) -> Sequence[Fact]:
+def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     """Return the facts that the requesting app provides for approvers."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     return handlers.facts(approval_request) if handlers and handlers.facts else []
 
 
-def close(approval_request: Question, state: str) -> None:
+def close(approval_request: ApprovalRequest, state: str) -> None:
     """Set the request's final state. The caller must hold its row lock and record the event."""
     approval_request.state = state
     approval_request.decided_at = database_now()

@@ -11,10 +11,10 @@ from typing import Any
 from django.db import connection, transaction
 
 from apps.accounts import events as account_events
-from apps.accounts.models import RoleHolding
+from apps.accounts.models import RoleAssignment
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals import events
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.reminders import record_reminder
 from apps.approvals.voters.voters import list_open_slots
@@ -55,21 +55,21 @@ def withdraw_all(organisation_id: Any = None) -> int:
 
 @transaction.atomic
 def _lock_and_withdraw(request_id: Any) -> int:
-    approval_request = Question.objects.select_for_update().filter(pk=request_id, state="open").first()
+    approval_request = ApprovalRequest.objects.select_for_update().filter(pk=request_id, state="open").first()
     return withdraw_lapsed_votes(approval_request) if approval_request else 0
 
 
-def withdraw_lapsed_votes(approval_request: Question) -> int:
+def withdraw_lapsed_votes(approval_request: ApprovalRequest) -> int:
     """Withdraw the lapsed votes of an open request and return the count. The caller must hold its row lock."""
     vote_ids = [vote_id for vote_id, _ in _find_lapsed(request_id=approval_request.pk)]
     if not vote_ids:
         return 0
-    votes = list(Vote.objects.filter(pk__in=vote_ids).select_related("person__user", "seat"))
+    votes = list(Vote.objects.filter(pk__in=vote_ids).select_related("person__user", "slot"))
     names_by_role = get_role_names(approval_request.organisation_id)
     for vote in votes:
         vote.withdrawn_at = database_now()
-        vote.withdrawn_because = _get_lapse_reason(vote, approval_request, names_by_role)
-        vote.save(update_fields=["withdrawn_at", "withdrawn_because"])
+        vote.withdrawal_reason = _get_lapse_reason(vote, approval_request, names_by_role)
+        vote.save(update_fields=["withdrawn_at", "withdrawal_reason"])
         record_event(
             events.VOTE_LAPSED,
             approval_request,
@@ -78,7 +78,7 @@ def withdraw_lapsed_votes(approval_request: Question) -> int:
             title=approval_request.title,
             name=vote.person.name,
             role=names_by_role.get(vote.role, vote.role),
-            because=vote.withdrawn_because,
+            because=vote.withdrawal_reason,
         )
     record_reminder(approval_request, list_open_slots(approval_request), by=SYSTEM)
     return len(votes)
@@ -91,13 +91,13 @@ def _find_lapsed(organisation_id: Any = None, request_id: Any = None) -> list[tu
         return list(cursor.fetchall())
 
 
-def _get_lapse_reason(vote: Vote, approval_request: Question, names_by_role: dict[str, str]) -> str:
+def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_role: dict[str, str]) -> str:
     """Return the most likely reason why the vote lapsed."""
     person, role = vote.person, names_by_role.get(vote.role, vote.role)
     if not person.active or person.user is None or not person.user.is_active:
         return f"{person.name} was deactivated"
-    if person.pk in vote.seat.substitutes:
+    if person.pk in vote.slot.substitutes:
         return f"{person.name} is no longer a backup approver for {role}"
-    if RoleHolding.objects.filter(person=person, role__slug=vote.role).exists():
-        return f"{role} no longer has permission to {PERMISSION_LABELS[approval_request.right]} here"
+    if RoleAssignment.objects.filter(person=person, role__slug=vote.role).exists():
+        return f"{role} no longer has permission to {PERMISSION_LABELS[approval_request.required_permission]} here"
     return f"{person.name} no longer has that role"

@@ -18,7 +18,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
-from apps.approvals.models import Question, Seat
+from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.escalation import create_levels
@@ -36,7 +36,7 @@ from apps.approvals.requests.votes import StaleRequestError, vote
 from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_holdings
-from apps.timeline.audit_log import EventActor, System, record_event
+from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.ids import new_id
 
@@ -95,7 +95,7 @@ def request_approval(
     by: Person | System | None = None,
     waits: bool = False,
     causes: Mapping[str, str] | None = None,
-) -> Question:
+) -> ApprovalRequest:
     """Create an approval request for `content`, with one slot per vote that `rule` needs (see `rules.slots`).
 
     - `due_minutes` sets the countdown that people see; `expires_minutes` closes the request.
@@ -112,18 +112,18 @@ def request_approval(
     now = database_now()
     slot_roles = expand_slots(rule)
     request_id = new_id()
-    approval_request = Question.objects.create(
+    approval_request = ApprovalRequest.objects.create(
         id=request_id,
         organisation=organisation,
         kind=kind,
         title=title,
         url=url or reverse("approvals:question", args=[request_id]),
-        subject_kind=subject._meta.model_name or "",
+        subject_kind=get_subject_kind(subject),
         subject_id=str(subject.pk),
         incident_id=getattr(incident, "pk", incident),
         environment=environment,
         service_id=environment.service_id if environment else getattr(service, "pk", service),
-        right=right,
+        required_permission=right,
         requester=requester,
         involved=[UUID(person_id) for person_id in causes or {}],
         causes=dict(causes or {}),
@@ -134,7 +134,7 @@ def request_approval(
         confirm=confirm,
         state="open" if slot_roles or waits else "granted",
         due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
-        asked_at=now,
+        requested_at=now,
         expires_at=now + timedelta(minutes=expires_minutes),
         decided_at=None if slot_roles or waits else now,
     )
@@ -144,7 +144,7 @@ def request_approval(
     return approval_request
 
 
-def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
+def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
     """Create the approver slots with a snapshot of their substitutes, who may vote from the due time.
 
     If no other person holds the role, such as when the only commander is the requester, substitutes may vote
@@ -158,10 +158,10 @@ def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]
         if any(substitutes_per_slot)
         else set()
     )
-    Seat.objects.bulk_create(
-        Seat(
+    ApproverSlot.objects.bulk_create(
+        ApproverSlot(
             organisation_id=approval_request.organisation_id,
-            question=approval_request,
+            approval_request=approval_request,
             position=position,
             roles=list(roles),
             substitutes=substitute_ids,
@@ -173,7 +173,7 @@ def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]
     )
 
 
-def _record_requested_event(approval_request: Question, *, by: Person | System, incident: Any) -> None:
+def _record_requested_event(approval_request: ApprovalRequest, *, by: Person | System, incident: Any) -> None:
     requirement = describe_requirement(approval_request.rule, get_role_names(approval_request.organisation_id))
     record_event(
         events.APPROVAL_REQUESTED,
@@ -187,7 +187,7 @@ def _record_requested_event(approval_request: Question, *, by: Person | System, 
 
 
 def _schedule_follow_ups(
-    approval_request: Question,
+    approval_request: ApprovalRequest,
     now: datetime,
     escalation_policy: Sequence[Mapping[str, Any]],
     acknowledging_roles: Sequence[str],
@@ -206,9 +206,9 @@ def _schedule_follow_ups(
 
 
 @transaction.atomic
-def void(approval_request: Question, *, by: EventActor, reason: str) -> None:
+def void(approval_request: ApprovalRequest, *, by: EventActor, reason: str) -> None:
     """Cancel an open request and its votes, because the subject has changed or is no longer wanted."""
-    approval_request = Question.objects.select_for_update().get(pk=approval_request.pk)
+    approval_request = ApprovalRequest.objects.select_for_update().get(pk=approval_request.pk)
     if approval_request.state != "open":
         return
     close(approval_request, "void")

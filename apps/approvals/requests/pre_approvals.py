@@ -6,7 +6,7 @@ from django.db import transaction
 from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.slots import join_names
@@ -15,13 +15,13 @@ from apps.timeline.exceptions import ApplicationError
 
 
 @transaction.atomic
-def grant_from_pre_approval(approval_request: Question, pre_approval: Question) -> None:
+def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: ApprovalRequest) -> None:
     """Grant an open request, and run its action, because all required approvers have approved `pre_approval`.
 
     The caller must store the row that lets Postgres link the two. Without it the votes do not count and
     ApplicationError is raised.
     """
-    approval_request = Question.objects.select_for_update().get(
+    approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     if approval_request.state != "open" or approval_request.votes.exists():
@@ -30,8 +30,8 @@ def grant_from_pre_approval(approval_request: Question, pre_approval: Question) 
             code="decided",
             state=approval_request.state,
         )
-    approval_request.beforehand = pre_approval
-    approval_request.save(update_fields=["beforehand"])
+    approval_request.pre_approval = pre_approval
+    approval_request.save(update_fields=["pre_approval"])
     close(approval_request, "granted")
     approver_names = format_approver_names(pre_approval)
     record_event(
@@ -50,7 +50,7 @@ def grant_from_pre_approval(approval_request: Question, pre_approval: Question) 
     handlers.granted(approval_request, SYSTEM)
 
 
-def format_approver_names(approval_request: Question) -> str:
+def format_approver_names(approval_request: ApprovalRequest) -> str:
     """Return the approvers' names as a natural-language list, in voting order."""
     prefetch_related_objects([approval_request], "votes__person")  # no query if already prefetched
     approvals = sorted(

@@ -13,7 +13,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.rest_api.problems import RateLimitError
 from apps.approvals import events
-from apps.approvals.models import Question, Seat
+from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names
 from apps.timeline.audit_log import System, record_event
@@ -22,7 +22,7 @@ from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.models import Event
 
 MIN_REMINDER_INTERVAL = timedelta(minutes=1)
-_channel_providers: list[Callable[[Question, int | None], list[str]]] = []
+_channel_providers: list[Callable[[ApprovalRequest, int | None], list[str]]] = []
 _reachability_checks: list[Callable[..., UnreachableApprovers | None]] = []
 
 
@@ -36,7 +36,7 @@ class UnreachableApprovers:
 
 
 def register_channel_provider(
-    channel_provider: Callable[[Question, int | None], list[str]],
+    channel_provider: Callable[[ApprovalRequest, int | None], list[str]],
     reachability_check: Callable[..., UnreachableApprovers | None],
 ) -> None:
     """Register the callbacks that list reminder channels and find unreachable approvers.
@@ -47,13 +47,13 @@ def register_channel_provider(
     _reachability_checks.append(reachability_check)
 
 
-def list_channels(approval_request: Question, slot_position: int | None = None) -> list[str]:
+def list_channels(approval_request: ApprovalRequest, slot_position: int | None = None) -> list[str]:
     """Return the channels that a reminder would use, optionally for one slot. Empty if no approver is reachable."""
     return [channel for provider in _channel_providers for channel in provider(approval_request, slot_position)]
 
 
 def find_unreachable(
-    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
 ) -> UnreachableApprovers | None:
     """Return a warning if approvers must be called because no message reaches them.
 
@@ -63,13 +63,13 @@ def find_unreachable(
 
 
 @transaction.atomic
-def remind(approval_request: Question, *, by: Person, slot_position: int | None = None) -> str:
+def remind(approval_request: ApprovalRequest, *, by: Person, slot_position: int | None = None) -> str:
     """Remind the candidates for all open slots, or for one, and return the names of their roles.
 
     Raises ForbiddenError, ApplicationError (request closed), RateLimitError (within a minute) or InvalidInputError.
     """
     may(by, SEE_INTERNAL, approval_request).raise_if_denied()
-    approval_request = Question.objects.select_for_update().get(
+    approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     now = database_now()
@@ -85,7 +85,9 @@ def remind(approval_request: Question, *, by: Person, slot_position: int | None 
     return record_reminder(approval_request, open_slots, by=by)
 
 
-def record_reminder(approval_request: Question, open_slots: Sequence[Seat], *, by: Person | System) -> str:
+def record_reminder(
+    approval_request: ApprovalRequest, open_slots: Sequence[ApproverSlot], *, by: Person | System
+) -> str:
     """Record the reminder event, which triggers the notifications, and return the names of the roles."""
     missing_roles = _format_slot_roles(approval_request, open_slots)
     record_event(
@@ -100,7 +102,7 @@ def record_reminder(approval_request: Question, open_slots: Sequence[Seat], *, b
     return missing_roles
 
 
-def get_reminder_times(approval_request: Question) -> dict[int, datetime]:
+def get_reminder_times(approval_request: ApprovalRequest) -> dict[int, datetime]:
     """Map each slot position to the time of its last reminder. One query."""
     reminder_events = Event.objects.filter(
         organisation_id=approval_request.organisation_id,
@@ -112,10 +114,10 @@ def get_reminder_times(approval_request: Question) -> dict[int, datetime]:
     return {position: occurred_at for details, occurred_at in reminders for position in details["seats"]}
 
 
-def _select_open_slots(approval_request: Question, position: int | None) -> list[Seat]:
+def _select_open_slots(approval_request: ApprovalRequest, position: int | None) -> list[ApproverSlot]:
     """Return all slots without a vote, or only the one at `position`."""
-    filled_slot_ids = set(approval_request.votes.values_list("seat_id", flat=True))
-    open_slots = [slot for slot in approval_request.seats.all() if slot.pk not in filled_slot_ids]
+    filled_slot_ids = set(approval_request.votes.values_list("slot_id", flat=True))
+    open_slots = [slot for slot in approval_request.slots.all() if slot.pk not in filled_slot_ids]
     if position is None:
         return open_slots
     matches = [slot for slot in open_slots if slot.position == position]
@@ -124,7 +126,7 @@ def _select_open_slots(approval_request: Question, position: int | None) -> list
     return matches
 
 
-def _format_slot_roles(approval_request: Question, open_slots: Sequence[Seat]) -> str:
+def _format_slot_roles(approval_request: ApprovalRequest, open_slots: Sequence[ApproverSlot]) -> str:
     names_by_role = get_role_names(approval_request.organisation_id)
     role_labels = [
         join_names([names_by_role.get(role, role) for role in slot.roles], "or") or "any approver"

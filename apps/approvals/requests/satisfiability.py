@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.people.duplicate_accounts import get_cached_duplicates
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names
 from apps.approvals.substitutes import list_substitute_ids
@@ -18,7 +18,7 @@ from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_p
 MAX_LISTED_NAMES = 3
 
 
-def get_unsatisfiable_reason(approval_request: Question, slot_roles: Sequence[Sequence[str]]) -> str:
+def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> str:
     """Return why the slots of an unsaved request cannot be filled and who can help, or "" if they can be.
 
     `slot_roles` lists the roles of each slot.
@@ -50,9 +50,9 @@ def get_unsatisfiable_reason(approval_request: Question, slot_roles: Sequence[Se
     return f"{_explain_empty_slot(approval_request, roles, role_label)} {_suggest_remedy(approval_request, role_label)}"
 
 
-def _explain_empty_slot(approval_request: Question, roles: Sequence[str], role_label: str) -> str:
+def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str], role_label: str) -> str:
     """Explain an empty slot: the role has no holder, only the requester holds it, or it lacks the permission."""
-    assignments = RoleHolding.objects.filter(organisation_id=approval_request.organisation_id, person__active=True)
+    assignments = RoleAssignment.objects.filter(organisation_id=approval_request.organisation_id, person__active=True)
     holder_ids = set(assignments.filter(role__slug__in=roles).values_list("person_id", flat=True))
     if not holder_ids:
         return f"{role_label} must approve this request, but no one has that role."
@@ -74,11 +74,11 @@ def _explain_empty_slot(approval_request: Question, roles: Sequence[str], role_l
         return f"{role_label} must approve this request, but no user with that role can sign in."
     return (
         f"{role_label} must approve this request but does not have permission to "
-        f"{PERMISSION_LABELS[approval_request.right]} here."
+        f"{PERMISSION_LABELS[approval_request.required_permission]} here."
     )
 
 
-def _get_requester_duplicates(approval_request: Question) -> dict[UUID, str]:
+def _get_requester_duplicates(approval_request: ApprovalRequest) -> dict[UUID, str]:
     """Return the accounts that may belong to the requester, with what matches."""
     duplicate_pairs = get_cached_duplicates(approval_request.requester)
     return {
@@ -88,12 +88,12 @@ def _get_requester_duplicates(approval_request: Question) -> dict[UUID, str]:
     }
 
 
-def _suggest_remedy(approval_request: Question, role_label: str) -> str:
+def _suggest_remedy(approval_request: ApprovalRequest, role_label: str) -> str:
     """Name the administrators who can assign the role, and existing approvers who could receive it."""
     active_people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by(
         "name"
     )
-    administrators = active_people.filter(roles__rights__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
+    administrators = active_people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
     approver_ids = get_eligible_holdings(approval_request, ()).values("person_id")
     existing_approvers = active_people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"

@@ -10,7 +10,7 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.votes import require_acceptance, require_current_content
@@ -20,12 +20,12 @@ from apps.timeline.exceptions import ApplicationError, PermissionResult, deny
 NO_APPROVAL_MESSAGE = "No approval needed. Anyone with permission to propose rollbacks here can start this one."
 
 
-def needs_no_approvers(approval_request: Question) -> bool:
+def needs_no_approvers(approval_request: ApprovalRequest) -> bool:
     """Return whether the request has no approver slots. No query if they were prefetched."""
-    return not approval_request.seats.all()
+    return not approval_request.slots.all()
 
 
-def may_start(person: Person, approval_request: Question, *, now: datetime) -> PermissionResult:
+def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
     """Check whether `person` may start the requested action without other approvers."""
     if not needs_no_approvers(approval_request):
         return deny("This request requires approval from other users.")
@@ -36,14 +36,14 @@ def may_start(person: Person, approval_request: Question, *, now: datetime) -> P
 
 @transaction.atomic
 def start(
-    approval_request: Question, *, by: Person, content_hash: str, accepts: Sequence[str] = (), confirm: str = ""
+    approval_request: ApprovalRequest, *, by: Person, content_hash: str, accepts: Sequence[str] = (), confirm: str = ""
 ) -> bool:
     """Grant the request and run its action. Idempotent: return False if it was already granted.
 
     The caller must have checked for a recent sign-in or a token with the `approve` scope. Raises the same errors as a
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
-    approval_request = Question.objects.select_for_update().get(
+    approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     may(by, PROPOSE, approval_request.environment).raise_if_denied()

@@ -7,14 +7,14 @@ from contextlib import contextmanager
 
 from django.db import DatabaseError, connection, transaction
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.timeline.exceptions import ApplicationError
 
 REJECTED_SQLSTATE = "RG010"
 VOTES_MISSING = "RG018"
 
 
-def consume_votes(approval_request: Question) -> None:
+def consume_votes(approval_request: ApprovalRequest) -> None:
     """Consume the votes that grant the request, inside the deciding transaction. See `translate_vote_errors`."""
     with translate_vote_errors(approval_request), connection.cursor() as cursor:
         cursor.execute(
@@ -24,7 +24,7 @@ def consume_votes(approval_request: Question) -> None:
 
 
 @contextmanager
-def translate_vote_errors(approval_request: Question) -> Iterator[None]:
+def translate_vote_errors(approval_request: ApprovalRequest) -> Iterator[None]:
     """Wrap a statement that makes Postgres recount the votes in a savepoint.
 
     Raises ApplicationError if a vote no longer counts because the voter was deactivated or lost the role.

@@ -6,7 +6,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import ALLOWED, ApplicationError, ForbiddenError, NotFoundError, PermissionResult, deny
@@ -18,10 +18,10 @@ def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
 
     Raises ForbiddenError for another person's vote, and ApplicationError if the request is closed.
     """
-    approval_request = Question.objects.select_for_update().get(
-        pk=vote.question_id, organisation_id=vote.organisation_id
+    approval_request = ApprovalRequest.objects.select_for_update().get(
+        pk=vote.approval_request_id, organisation_id=vote.organisation_id
     )
-    vote = Vote.ever.get(pk=vote.pk, question=approval_request)
+    vote = Vote.ever.get(pk=vote.pk, approval_request=approval_request)
     if vote.person_id != by.pk:
         raise ForbiddenError("You can only withdraw your own decision.")
     if vote.withdrawn_at:
@@ -45,7 +45,7 @@ def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
     return vote
 
 
-def may_withdraw(vote: Vote, approval_request: Question) -> PermissionResult:
+def may_withdraw(vote: Vote, approval_request: ApprovalRequest) -> PermissionResult:
     """Check that the request is still open and the vote has not been consumed."""
     if approval_request.state == "open" and vote.consumed_at is None:
         return ALLOWED
@@ -55,9 +55,9 @@ def may_withdraw(vote: Vote, approval_request: Question) -> PermissionResult:
     )
 
 
-def get_own_vote(approval_request: Question, person: Person) -> Vote:
+def get_own_vote(approval_request: ApprovalRequest, person: Person) -> Vote:
     """Return the person's active vote, or else their last withdrawn one. Raises NotFoundError if there is none."""
-    votes = Vote.ever.filter(question=approval_request, person=person)
+    votes = Vote.ever.filter(approval_request=approval_request, person=person)
     vote = votes.filter(withdrawn_at=None).first() or votes.order_by("-withdrawn_at").first()
     if vote is None:
         raise NotFoundError("You have not approved or rejected this request.")

@@ -8,7 +8,7 @@ from django.db import models, transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.vote_consumption import consume_votes
@@ -28,7 +28,7 @@ class StaleRequestError(ApplicationError):
 
 @transaction.atomic
 def vote(
-    approval_request: Question,
+    approval_request: ApprovalRequest,
     *,
     by: Person,
     decision: str,
@@ -43,11 +43,11 @@ def vote(
     Repeating an identical vote returns the first one. Raises StaleRequestError (content changed), ForbiddenError,
     ApplicationError (expired or decided) or InvalidInputError (loss not accepted, or name not confirmed).
     """
-    approval_request = Question.objects.select_for_update().get(
+    approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
     withdraw_lapsed_votes(approval_request)
-    models.prefetch_related_objects([approval_request], "seats", "votes")
+    models.prefetch_related_objects([approval_request], "slots", "votes")
     vote_key = (by.pk, decision, content_hash)
     for recorded_vote in approval_request.votes.all():
         if (recorded_vote.person_id, recorded_vote.decision, recorded_vote.content_hash) == vote_key:
@@ -57,7 +57,7 @@ def vote(
         require_acceptance(approval_request, accepts, confirm)
     recorded_vote = Vote(
         organisation_id=approval_request.organisation_id,
-        seat=assignment.seat,
+        slot=assignment.seat,
         person=by,
         requester_id=approval_request.requester_id,
         content_hash=approval_request.content_hash,
@@ -75,7 +75,9 @@ def vote(
     return recorded_vote
 
 
-def _assign_slot(approval_request: Question, by: Person, decision: str, content_hash: str, role: str) -> SlotAssignment:
+def _assign_slot(
+    approval_request: ApprovalRequest, by: Person, decision: str, content_hash: str, role: str
+) -> SlotAssignment:
     """Return the slot and role for the vote, or raise one of the errors listed in `vote`."""
     if decision not in DECISIONS:
         raise InvalidInputError("Invalid decision: expected approve or reject.", field="decision")
@@ -98,7 +100,7 @@ def _assign_slot(approval_request: Question, by: Person, decision: str, content_
     raise ForbiddenError(permission.reason)
 
 
-def require_current_content(approval_request: Question, content_hash: str) -> None:
+def require_current_content(approval_request: ApprovalRequest, content_hash: str) -> None:
     """Raise StaleRequestError unless `content_hash` matches the request."""
     if content_hash != approval_request.content_hash:
         raise StaleRequestError(
@@ -109,7 +111,7 @@ def require_current_content(approval_request: Question, content_hash: str) -> No
         )
 
 
-def require_acceptance(approval_request: Question, accepts: Sequence[str], confirm: str) -> None:
+def require_acceptance(approval_request: ApprovalRequest, accepts: Sequence[str], confirm: str) -> None:
     """Raise InvalidInputError unless every loss was accepted and, if required, the service name was confirmed."""
     unaccepted_losses = [loss for loss in approval_request.losses if loss not in accepts]
     if unaccepted_losses:
@@ -127,7 +129,7 @@ def require_acceptance(approval_request: Question, accepts: Sequence[str], confi
         )
 
 
-def _record_vote(approval_request: Question, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
+def _record_vote(approval_request: ApprovalRequest, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
     role_name = permissions.get_role_names(approval_request.organisation_id).get(recorded_vote.role, recorded_vote.role)
     record_event(
         events.APPROVED if recorded_vote.decision == "approve" else events.REJECTED,
@@ -140,7 +142,7 @@ def _record_vote(approval_request: Question, recorded_vote: Vote, by: Person, *,
     )
 
 
-def _close_if_decided(approval_request: Question, by: Person, recorded_vote: Vote) -> None:
+def _close_if_decided(approval_request: ApprovalRequest, by: Person, recorded_vote: Vote) -> None:
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if recorded_vote.decision == "reject":
         close(approval_request, "rejected")
@@ -148,7 +150,7 @@ def _close_if_decided(approval_request: Question, by: Person, recorded_vote: Vot
             handlers.rejected(approval_request, by)
         return
     approval_count = approval_request.votes.filter(decision="approve").count()
-    if approval_count < approval_request.seats.count():
+    if approval_count < approval_request.slots.count():
         return
     close(approval_request, "granted")
     record_event(

@@ -16,7 +16,7 @@ UNUSABLE_PASSWORD_PREFIX = "!"  # noqa: S105
 
 def list_approver_roles(organisation_id: Any) -> list[str]:
     """Return the slugs of the roles that can approve, organisation-wide or in any scope."""
-    can_approve = Q(rights__contains=[APPROVE]) | Q(grants__rights__contains=[APPROVE])
+    can_approve = Q(permission_codes__contains=[APPROVE]) | Q(grants__permission_codes__contains=[APPROVE])
     roles = Role.objects.filter(can_approve, organisation_id=organisation_id)
     return list(roles.order_by("slug").distinct().values_list("slug", flat=True))
 
@@ -26,15 +26,17 @@ def get_participants(organisation_id: Any) -> QuerySet[Person]:
 
     If there is only one, no second person is available.
     """
-    can_propose_or_approve = Q(roles__rights__overlap=[PROPOSE, APPROVE]) | Q(
-        roles__grants__rights__overlap=[PROPOSE, APPROVE]
+    can_propose_or_approve = Q(roles__permission_codes__overlap=[PROPOSE, APPROVE]) | Q(
+        roles__grants__permission_codes__overlap=[PROPOSE, APPROVE]
     )
     return _get_people_with_login(organisation_id).filter(can_propose_or_approve).distinct()
 
 
 def get_approvers(organisation_id: Any, roles: Iterable[str] | None = None) -> QuerySet[Person]:
     """Return the people who can sign in and hold one of `roles` (slugs; default: any approver role), by name."""
-    can_approve = Q(roles__rights__contains=[APPROVE]) | Q(roles__grants__rights__contains=[APPROVE])
+    can_approve = Q(roles__permission_codes__contains=[APPROVE]) | Q(
+        roles__grants__permission_codes__contains=[APPROVE]
+    )
     role_filter = can_approve if roles is None else Q(roles__slug__in=list(roles))
     return _get_people_with_login(organisation_id).filter(role_filter).distinct().order_by("name")
 

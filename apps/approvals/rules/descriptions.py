@@ -13,12 +13,12 @@ def describe_rule(rule: Any, names_by_role: Mapping[str, str]) -> str:
     """Describe the whole rule in one sentence."""
     deadline_text = f" within {rule.due_minutes} minutes" if rule.due_minutes and requires_approval(rule) else ""
     acknowledgement_text = ""
-    if rule.told_after and not requires_approval(rule):
-        role_names = join_names([names_by_role.get(role, role) for role in rule.told_after], "and")
-        acknowledgement_text = f"; {role_names} must acknowledge within {rule.told_within_minutes} minutes"
+    if rule.acknowledgement_roles and not requires_approval(rule):
+        role_names = join_names([names_by_role.get(role, role) for role in rule.acknowledgement_roles], "and")
+        acknowledgement_text = f"; {role_names} must acknowledge within {rule.acknowledgement_minutes} minutes"
     return (
         f"{describe_conditions(rule)}: "
-        f"{describe_requirement(rule.demand, names_by_role)}{deadline_text}{acknowledgement_text}."
+        f"{describe_requirement(rule.required_approvers, names_by_role)}{deadline_text}{acknowledgement_text}."
     )
 
 
@@ -48,4 +48,4 @@ def describe_scope(rule: Any) -> str:
 
 
 def requires_approval(rule: Any) -> bool:
-    return bool(rule.demand.get("all_of") or rule.demand.get("any_of"))
+    return bool(rule.required_approvers.get("all_of") or rule.required_approvers.get("any_of"))

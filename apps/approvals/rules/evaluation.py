@@ -208,8 +208,8 @@ def evaluate_situations(
     kinds = {situation.kind for situation, _ in cases}
     rule_queryset = Rule.objects.filter(Q(kinds=[]) | Q(kinds__overlap=list(kinds)), organisation_id=organisation_id)
     rules, roles = list(rule_queryset.filter(active=True)), list(Role.objects.filter(organisation_id=organisation_id))
-    if any(rule.demand.get("alone") for rule in rules) and get_participants(organisation_id).count() > 1:
-        rules = [rule for rule in rules if not rule.demand.get("alone")]  # no longer a team of one
+    if any(rule.required_approvers.get("alone") for rule in rules) and get_participants(organisation_id).count() > 1:
+        rules = [rule for rule in rules if not rule.required_approvers.get("alone")]  # no longer a team of one
     roles.sort(key=lambda role: role.slug)
     names_by_role = {role.slug: role.name for role in roles}
     get_approver_roles = cache(partial(_list_approver_roles, organisation_id))
@@ -242,7 +242,9 @@ def _select_with_minimums(
         selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
     )
     if situation.elevated_permission and not has_primary_approvers:
-        additive_roles = {role for rule in rules if is_additive(rule.impacts) for role in rule.demand.get("all_of", [])}
+        additive_roles = {
+            role for rule in rules if is_additive(rule.impacts) for role in rule.required_approvers.get("all_of", [])
+        }
         # Additive approvers alone are not enough.
         primary_roles = [role for role in roles if role.slug not in additive_roles]
         selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
@@ -270,7 +272,7 @@ def _build_elevated_minimum(roles: Sequence[Role], permission: str) -> RuleCandi
 
     If no role has the permission, a CTO is required, so the request is blocked until the permission is granted.
     """
-    role_slugs = [role.slug for role in roles if permission in role.rights] or ["cto"]
+    role_slugs = [role.slug for role in roles if permission in role.permission_codes] or ["cto"]
     return RuleCandidate(MINIMUM_POLICY_NAMES[permission], {"any_of": role_slugs, "needed": 1}, is_subject_policy=True)
 
 

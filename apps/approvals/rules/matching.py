@@ -117,7 +117,7 @@ def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
     procedure_impacts = situation.impacts & PROCEDURE_IMPACTS & set(rule.impacts)
     return RuleCandidate(
         name=rule.name,
-        demand=rule.demand,
+        demand=rule.required_approvers,
         is_procedure_specific=bool(rule.procedures or procedure_impacts),
         is_severity_specific=bool(rule.severities),
         is_restore_rule=RESTORE in procedure_impacts,
@@ -125,11 +125,11 @@ def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
         severities=tuple(rule.severities),
         due_minutes=rule.due_minutes,
         expires_minutes=rule.expires_minutes,
-        ladder=tuple(rule.ladder),
-        told_after=tuple(rule.told_after),
-        told_within_minutes=rule.told_within_minutes,
-        reason=rule.because,
-        is_single_operator=bool(rule.demand.get("alone")),
+        ladder=tuple(rule.escalation_policy),
+        told_after=tuple(rule.acknowledgement_roles),
+        told_within_minutes=rule.acknowledgement_minutes,
+        reason=rule.reason,
+        is_single_operator=bool(rule.required_approvers.get("alone")),
         rule_id=str(rule.pk),
     )
 

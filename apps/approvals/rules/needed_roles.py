@@ -16,8 +16,11 @@ def iter_requirements(organisation_id: Any) -> Iterator[RoleRequirement]:
     """
     for rule in Rule.objects.filter(organisation_id=organisation_id, active=True).select_related("environment"):
         source = f"the rule “{rule.name}”"
-        for slug in (*rule.demand.get("all_of", []), *rule.told_after):
+        for slug in (*rule.required_approvers.get("all_of", []), *rule.acknowledgement_roles):
             yield RoleRequirement((slug,), source, get_scope(rule))
-        for alternative_roles in (rule.demand.get("any_of", []), *(level.get("roles", []) for level in rule.ladder)):
+        for alternative_roles in (
+            rule.required_approvers.get("any_of", []),
+            *(level.get("roles", []) for level in rule.escalation_policy),
+        ):
             if alternative_roles:
                 yield RoleRequirement(tuple(alternative_roles), source, get_scope(rule))

@@ -92,6 +92,6 @@ def _get_service_id(rule: Any) -> Any:
 
 def _get_outcome(rule: Any) -> tuple[Any, ...]:
     """Return a comparable summary of whom the rule involves: its approvers or, if it has none, who must acknowledge."""
-    slots = expand_slots(rule.demand)
-    acknowledging_roles = [] if slots else sorted(rule.told_after)
+    slots = expand_slots(rule.required_approvers)
+    acknowledging_roles = [] if slots else sorted(rule.acknowledgement_roles)
     return sorted(map(sorted, slots)), acknowledging_roles

@@ -33,22 +33,24 @@ def clean_rule(organisation_id: Any, rule_input: Mapping[str, Any], roles: Itera
         )
     fields = {
         "name": _clean_text(rule_input, "name", 200),
-        "because": _clean_text(rule_input, "because", 300, allow_empty=True),
+        "reason": _clean_text(rule_input, "because", 300, allow_empty=True),
         "kinds": _require_known(_clean_string_list(rule_input, "kinds"), REQUEST_KINDS, "kinds"),
         "severities": _require_known(_clean_string_list(rule_input, "severities"), SEVERITIES, "severities"),
         "procedures": procedures,
         "environment_kinds": _clean_environment_kinds(organisation_id, rule_input),
         "impacts": _require_known(_clean_string_list(rule_input, "impacts"), IMPACTS, "impacts"),
-        "demand": _clean_requirement(rule_input, role_slugs),
+        "required_approvers": _clean_requirement(rule_input, role_slugs),
         "due_minutes": _clean_minutes(rule_input, "due_minutes"),
         "expires_minutes": _clean_minutes(rule_input, "expires_minutes"),
-        "ladder": _clean_escalation_policy(rule_input, role_slugs),
-        "told_after": _clean_roles(rule_input, "told_after", role_slugs),
-        "told_within_minutes": _clean_minutes(rule_input, "told_within_minutes") or 60,
+        "escalation_policy": _clean_escalation_policy(rule_input, role_slugs),
+        "acknowledgement_roles": _clean_roles(rule_input, "told_after", role_slugs),
+        "acknowledgement_minutes": _clean_minutes(rule_input, "told_within_minutes") or 60,
         **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
     _require_due_before_expiry(fields)
-    if is_additive(fields["impacts"]) and (fields["demand"]["any_of"] or not fields["demand"]["all_of"]):
+    if is_additive(fields["impacts"]) and (
+        fields["required_approvers"]["any_of"] or not fields["required_approvers"]["all_of"]
+    ):
         raise InvalidInputError(
             "all_of: this rule adds approvers to other rules. List its roles here and leave “any of” empty.",
             field="all_of",

@@ -26,7 +26,10 @@ def find_weakened_situation(
 
     All arguments are sequences of model instances.
     """
-    default_requirement = {"any_of": sorted(role.slug for role in roles if APPROVE in role.rights), "needed": 1}
+    default_requirement = {
+        "any_of": sorted(role.slug for role in roles if APPROVE in role.permission_codes),
+        "needed": 1,
+    }
     is_safe_by_key: dict[tuple[Any, ...], bool] = {}
     changed_rules = [
         rule for rule in (*rules_before, *rules_after) if not _is_unchanged(rule, rules_before, rules_after)
@@ -109,5 +112,5 @@ def _get_fingerprint(rule: Any) -> tuple[Any, ...]:
         *map(tuple, conditions),
         str(rule.service_id),
         str(rule.environment_id),
-        repr(rule.demand),
+        repr(rule.required_approvers),
     )

@@ -18,7 +18,7 @@ from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle, reminders
 from apps.approvals.requests.queries import list_recent_votes
@@ -39,7 +39,7 @@ def approval_request_list(request: Request) -> HttpResponse:
         and can_see(request.person, approval_request)
         and may(request.person, SEE_INTERNAL, approval_request)
     ]
-    recent_votes = [(vote, may_withdraw(vote, vote.question)) for vote in list_recent_votes(request.person)]
+    recent_votes = [(vote, may_withdraw(vote, vote.approval_request)) for vote in list_recent_votes(request.person)]
     context = {
         "awaiting_vote": awaiting_vote,
         "other_requests": other_requests,
@@ -146,12 +146,14 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     return redirect(approval_request.url)
 
 
-def get_approval_request(request: Request, pk: UUID) -> Question:
+def get_approval_request(request: Request, pk: UUID) -> ApprovalRequest:
     """Return the request with its slots and votes prefetched.
 
     Raises NotFoundError if it is not visible, and ForbiddenError if the user lacks SEE_INTERNAL and is not a voter.
     """
-    queryset = Question.objects.select_related("requester", "environment__service").prefetch_related(*CARD_PREFETCHES)
+    queryset = ApprovalRequest.objects.select_related("requester", "environment__service").prefetch_related(
+        *CARD_PREFETCHES
+    )
     approval_request = get_or_404(queryset, request, pk=pk)
     internal_access = may(request.person, SEE_INTERNAL, approval_request)
     has_voted = any(vote.person_id == request.person.pk for vote in approval_request.votes.all())

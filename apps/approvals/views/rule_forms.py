@@ -118,23 +118,21 @@ def get_rule_initial(rule: Rule) -> dict[str, Any]:
     """Return the form's initial data for an existing rule."""
     service_value = f"service:{rule.service_id}" if rule.service_id else ""
     scope_value = f"environment:{rule.environment_id}" if rule.environment_id else service_value
-    field_names = (
-        "name",
-        "because",
-        "kinds",
-        "severities",
-        "procedures",
-        "environment_kinds",
-        "impacts",
-        "due_minutes",
-    )
     return {
-        **{
-            name: getattr(rule, name) for name in (*field_names, "expires_minutes", "told_after", "told_within_minutes")
-        },
-        **{name: rule.demand.get(name) for name in ("all_of", "any_of", "needed")},
+        "name": rule.name,
+        "because": rule.reason,
+        "kinds": rule.kinds,
+        "severities": rule.severities,
+        "procedures": rule.procedures,
+        "environment_kinds": rule.environment_kinds,
+        "impacts": rule.impacts,
+        "due_minutes": rule.due_minutes,
+        "expires_minutes": rule.expires_minutes,
+        "told_after": rule.acknowledgement_roles,
+        "told_within_minutes": rule.acknowledgement_minutes,
+        **{name: rule.required_approvers.get(name) for name in ("all_of", "any_of", "needed")},
         "where": scope_value,
-        "ladder": "\n".join(f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.ladder),
+        "ladder": "\n".join(f"{level['minutes']}: {', '.join(level['roles'])}" for level in rule.escalation_policy),
     }
 
 

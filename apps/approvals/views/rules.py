@@ -175,11 +175,11 @@ def _get_query_with_defaults(request: Request, defaults: dict[str, Any]) -> Quer
 
 
 def _build_rule_row(rule: Rule, role_labels: dict[str, str], has_conflict: bool) -> dict[str, Any]:
-    notified_roles = [role_labels.get(role, role) for role in rule.told_after]
+    notified_roles = [role_labels.get(role, role) for role in rule.acknowledgement_roles]
     return {
         "rule": rule,
         "conditions": describe_conditions(rule),
-        "approvers": describe_requirement(rule.demand, role_labels),
+        "approvers": describe_requirement(rule.required_approvers, role_labels),
         "notified_roles": notified_roles,
         "has_conflict": has_conflict,
     }

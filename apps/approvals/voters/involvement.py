@@ -15,7 +15,7 @@ from django.db import connection
 from apps.accounts.models import Person
 from apps.accounts.people.duplicate_accounts import MATCH_LABELS, get_cached_duplicates
 from apps.approvals import events
-from apps.approvals.models import Question, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.rules.slots import join_names
 from apps.approvals.voters.voters import list_open_slots
 from apps.timeline.audit_log import record_event
@@ -29,7 +29,7 @@ SELECT p.one, p.other, p.same FROM approvals_question q, perhaps_one_person(q.or
 """
 
 
-def get_last_slot_denial_reason(person: Person, approval_request: Question) -> str:
+def get_last_slot_denial_reason(person: Person, approval_request: ApprovalRequest) -> str:
     """Return why `person` cannot fill the last open approver slot.
 
     Return an empty string if they can, or if more than one slot is open.
@@ -56,7 +56,7 @@ def get_last_slot_denial_reason(person: Person, approval_request: Question) -> s
     )
 
 
-def _format_duplicate_account_reason(approval_request: Question, other_id: UUID, person: Person) -> str:
+def _format_duplicate_account_reason(approval_request: ApprovalRequest, other_id: UUID, person: Person) -> str:
     other_person = Person.objects.get(pk=other_id, organisation_id=approval_request.organisation_id)
     action_text = (
         "submitted this request" if other_person.pk == approval_request.requester_id else "approved this request"
@@ -69,7 +69,7 @@ def _format_duplicate_account_reason(approval_request: Question, other_id: UUID,
     )
 
 
-def list_involved_people(approval_request: Question) -> list[dict[str, Any]]:
+def list_involved_people(approval_request: ApprovalRequest) -> list[dict[str, Any]]:
     """List the people whose approval is not sufficient by itself, with the reason.
 
     Those who caused the request come first, followed by suspected duplicate accounts.
@@ -103,7 +103,7 @@ def list_involved_people(approval_request: Question) -> list[dict[str, Any]]:
     ]
 
 
-def format_involvement(approval_request: Question) -> str:
+def format_involvement(approval_request: ApprovalRequest) -> str:
     """Describe the involved people for approvers. Return an empty string if only the requester is involved."""
     entries = list_involved_people(approval_request)
     # `entries` holds the people who caused the request first, then the suspected duplicates.
@@ -127,7 +127,7 @@ def format_involvement(approval_request: Question) -> str:
     return text.strip()
 
 
-def record_suspected_duplicates(approval_request: Question, vote: Vote) -> None:
+def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -> None:
     """Write an audit event if the voter may be the same person as the requester or an earlier approver."""
     duplicate_pairs = get_cached_duplicates(vote.person)
     if not any(person_id == vote.person_id for person_id, _ in duplicate_pairs):
@@ -153,11 +153,11 @@ def record_suspected_duplicates(approval_request: Question, vote: Vote) -> None:
         )
 
 
-def _list_approver_ids(approval_request: Question) -> list[UUID]:
+def _list_approver_ids(approval_request: ApprovalRequest) -> list[UUID]:
     return [vote.person_id for vote in approval_request.votes.all() if vote.decision == "approve"]
 
 
-def _list_suspected_duplicates(approval_request: Question) -> list[tuple[UUID, UUID, str]]:
+def _list_suspected_duplicates(approval_request: ApprovalRequest) -> list[tuple[UUID, UUID, str]]:
     with connection.cursor() as cursor:
         params: dict[str, Any] = {"organisation": approval_request.organisation_id, "question": approval_request.pk}
         params["agreed"] = _list_approver_ids(approval_request)

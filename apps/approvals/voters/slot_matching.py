@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from apps.accounts.models import Person, RoleHolding
-from apps.approvals.models import Question
+from apps.accounts.models import Person, RoleAssignment
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import expand_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
 from apps.timeline.exceptions import ApplicationError
@@ -18,7 +18,7 @@ def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any],
     Also raises if `requirement` lists no roles. `advice` is appended to the error message.
     """
     required_roles = {role for roles in expand_slots(requirement) for role in roles}
-    holdings = RoleHolding.objects.filter(
+    holdings = RoleAssignment.objects.filter(
         organisation_id=organisation_id, role__slug__in=required_roles, person__active=True
     )
     if not holdings.exclude(person=by).exists():
@@ -26,7 +26,7 @@ def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any],
 
 
 def choose_slot(
-    voter: Voter, approval_request: Question, candidates: Sequence[SlotAssignment]
+    voter: Voter, approval_request: ApprovalRequest, candidates: Sequence[SlotAssignment]
 ) -> SlotAssignment | None:
     """Choose the candidate slot that leaves the other slots fillable, since votes are never reassigned.
 

@@ -12,8 +12,8 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 from django.db.models.expressions import RawSQL
 
-from apps.accounts.models import Person, Role, RoleHolding, Substitute
-from apps.approvals.models import Question, Seat
+from apps.accounts.models import Person, Role, RoleAssignment, Substitute
+from apps.approvals.models import ApprovalRequest, ApproverSlot
 
 PERMISSION_LOOKUP = "role__group__groupobjectpermission__permission__codename"
 SCOPE_LOOKUP = "role__group__groupobjectpermission__object_pk"
@@ -27,7 +27,7 @@ SELECT p.other FROM perhaps_one_person(%s) p
 class SlotAssignment(NamedTuple):
     """An open approver slot, the role in which a voter would fill it, and whether they act as a substitute."""
 
-    seat: Seat
+    seat: ApproverSlot
     role: str
     is_substitute: bool = False
 
@@ -46,17 +46,17 @@ class Voter:
         substitutions = Substitute.objects.filter(person=self.person)
         return frozenset(substitutions.values_list("role__slug", flat=True))
 
-    def get_permitted_roles(self, approval_request: Question) -> frozenset[str]:
+    def get_permitted_roles(self, approval_request: ApprovalRequest) -> frozenset[str]:
         """Return the voter's roles that grant the request's permission in its scope."""
         scope_ids = get_scope_ids(approval_request)
         return frozenset(
             role
             for role, permission, scope_id in self.grants
-            if permission == approval_request.right and scope_id in scope_ids
+            if permission == approval_request.required_permission and scope_id in scope_ids
         )
 
     def match_slot(
-        self, approval_request: Question, slot: Seat, now: datetime, role: str = ""
+        self, approval_request: ApprovalRequest, slot: ApproverSlot, now: datetime, role: str = ""
     ) -> SlotAssignment | None:
         """Return how the voter could fill this slot at `now`, optionally limited to `role`, or None.
 
@@ -75,7 +75,7 @@ class Voter:
         substituted_roles = [slug for slug in slot.roles if slug in self.substitute_roles and role in {"", slug}]
         return SlotAssignment(slot, substituted_roles[0], is_substitute=True) if substituted_roles else None
 
-    def is_substitute_for(self, slot: Seat) -> bool:
+    def is_substitute_for(self, slot: ApproverSlot) -> bool:
         """Return True if the voter was a designated substitute when the slot was created, and still is."""
         return self.person.pk in slot.substitutes and bool(self.substitute_roles.intersection(slot.roles))
 
@@ -93,7 +93,7 @@ def load_voter(person: Person) -> Voter:
     """
     if not person.active or person.user is None or not person.user.is_active:
         return InactiveVoter(person, frozenset(), frozenset())
-    rows = list(RoleHolding.objects.filter(person=person).values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP))
+    rows = list(RoleAssignment.objects.filter(person=person).values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP))
     return Voter(
         person,
         frozenset(role for role, _, _ in rows),
@@ -101,20 +101,20 @@ def load_voter(person: Person) -> Voter:
     )
 
 
-def list_open_slots(approval_request: Question) -> list[Seat]:
+def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
     """Return the approver slots without a current vote. No query if slots and votes are prefetched."""
-    filled_slot_ids = {vote.seat_id for vote in approval_request.votes.all()}
-    return [slot for slot in approval_request.seats.all() if slot.pk not in filled_slot_ids]
+    filled_slot_ids = {vote.slot_id for vote in approval_request.votes.all()}
+    return [slot for slot in approval_request.slots.all() if slot.pk not in filled_slot_ids]
 
 
-def get_eligible_holdings(approval_request: Question, roles: Sequence[str]) -> QuerySet[RoleHolding]:
+def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
     """Return the holdings of `roles` (all roles if empty) that grant the request's permission in its scope.
 
     Excludes the requester. If only one vote is required, also excludes involved people and suspected duplicate accounts
     of the requester.
     """
     holdings = (
-        RoleHolding.objects.filter(
+        RoleAssignment.objects.filter(
             organisation_id=approval_request.organisation_id,
             person__active=True,
             person__user__is_active=True,
@@ -128,21 +128,21 @@ def get_eligible_holdings(approval_request: Question, roles: Sequence[str]) -> Q
             )
         )
     )
-    if approval_request.involved and len(approval_request.seats.all()) == 1:
+    if approval_request.involved and len(approval_request.slots.all()) == 1:
         holdings = holdings.exclude(person__in=approval_request.involved)
     return holdings.filter(role__slug__in=list(roles)) if roles else holdings
 
 
-def get_roles_with_permission(approval_request: Question) -> QuerySet[Role]:
+def get_roles_with_permission(approval_request: ApprovalRequest) -> QuerySet[Role]:
     """Return the roles to which django-guardian grants the request's permission in its scope."""
     has_permission = Q(
-        group__groupobjectpermission__permission__codename=approval_request.right,
+        group__groupobjectpermission__permission__codename=approval_request.required_permission,
         group__groupobjectpermission__object_pk__in=get_scope_ids(approval_request),
     )
     return Role.objects.filter(has_permission, organisation_id=approval_request.organisation_id).distinct()
 
 
-def get_scope_ids(approval_request: Question) -> frozenset[str]:
+def get_scope_ids(approval_request: ApprovalRequest) -> frozenset[str]:
     """Return the request's organisation, service and environment ids. As UUIDs, they cannot collide."""
     ids: tuple[UUID | Any, ...] = (
         approval_request.organisation_id,

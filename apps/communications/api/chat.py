@@ -11,7 +11,7 @@ from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
-from apps.communications.models import ChatAccount, Loudness
+from apps.communications.models import ChatAccount, MentionPolicy
 from apps.communications.outbox import outbox
 from apps.incidents.models import Incident, Severity
 from apps.providers.models import Connection
@@ -133,9 +133,9 @@ def serialize_external_incident(incident: Incident, connection: Connection) -> d
     return {"connection": str(connection.pk), "name": connection.name, "reference": reference or None}
 
 
-def serialize_mention_policy(policy: Loudness) -> dict[str, Any]:
+def serialize_mention_policy(policy: MentionPolicy) -> dict[str, Any]:
     """Serialize the severities at which whole channels are mentioned."""
-    return {"everybody": policy.everybody, "present": policy.present}
+    return {"everybody": policy.channel_severities, "present": policy.here_severities}
 
 
 def as_json(account: ChatAccount) -> dict[str, Any]:
@@ -143,7 +143,7 @@ def as_json(account: ChatAccount) -> dict[str, Any]:
     return {
         "id": str(account.pk),
         "name": account.name,
-        "place": account.place,
+        "place": account.connection_name,
         "linked_at": format_timestamp(account.linked_at),
         "expires_at": format_timestamp(account.expires_at),
         "ended_at": format_timestamp(account.ended_at),

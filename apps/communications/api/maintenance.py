@@ -13,7 +13,7 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
@@ -44,7 +44,9 @@ class NewWork(Work):
 def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first, including completed and cancelled maintenance."""
     may_in_any_scope(request.actor, COMMUNICATE).raise_if_denied()
-    announcements = Maintenance.objects.filter(organisation=request.organisation).prefetch_related("parts__component")
+    announcements = Maintenance.objects.filter(organisation=request.organisation).prefetch_related(
+        "components__component"
+    )
     return rest_api.paginate(request, announcements, order="id", render=as_json)
 
 
@@ -88,7 +90,7 @@ def as_json(maintenance: Maintenance) -> dict[str, Any]:
         "state": maintenance.stage(timezone.now()),
         "starts_at": format_timestamp(maintenance.starts_at),
         "ends_at": format_timestamp(maintenance.ends_at),
-        "parts": [part.component.name for part in maintenance.parts.all()],
+        "parts": [part.component.name for part in maintenance.components.all()],
         "window": str(maintenance.window_id) if maintenance.window_id else None,
         "cancelled_at": format_timestamp(maintenance.cancelled_at),
         "html_url": f"{page_url}#maintenance-{maintenance.pk}",
@@ -112,8 +114,8 @@ def _build_announcement(request: Request, body: Work, window: ReleaseWindow | No
     return Announcement(title, body.text, starts_at, ends_at, tuple(component.pk for component in components))
 
 
-def _build_response(outcome: Maintenance | Question, *, created: bool = False) -> Status:
+def _build_response(outcome: Maintenance | ApprovalRequest, *, created: bool = False) -> Status:
     """Return the maintenance, or 202 with the approval request if approval is pending."""
-    if isinstance(outcome, Question):
+    if isinstance(outcome, ApprovalRequest):
         return Status(202, {"approval": str(outcome.pk), "html_url": settings.BASE_URL + outcome.url})
     return Status(201 if created else 200, as_json(outcome))

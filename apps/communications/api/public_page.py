@@ -63,7 +63,7 @@ def as_json(organisation: Organisation) -> dict[str, Any]:
     page, component_names = public_page.get_configuration(organisation)
     return {
         "open": page.open,
-        "words": page.words,
+        "words": page.intro,
         "parts": {str(environment_id): name for environment_id, name in component_names.items()},
         "mail": str(page.mail_id) if page.mail_id else None,
         "url": settings.BASE_URL + reverse("communications:public", args=[organisation.slug]),

@@ -12,7 +12,7 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts
-from apps.communications.models import Notice, Route, RouteTiming
+from apps.communications.models import Notification, Route, RouteTiming
 from apps.communications.notifications import routes
 from apps.communications.notifications.channels import get_channel_inventory
 from apps.deployments.models import Service
@@ -86,7 +86,7 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
     """Oldest first."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    notices = Notice.objects.filter(incident=incident).select_related("connection", "route", "person", "device")
+    notices = Notification.objects.filter(incident=incident).select_related("connection", "route", "person", "device")
     return rest_api.paginate(request, notices, order="created_at", render=serialize_notice)
 
 
@@ -98,14 +98,14 @@ def as_json(route: Route) -> dict[str, Any]:
         "audience": route.audience,
         "connection": str(route.connection_id),
         "recipients": route.recipients,
-        "moment": route.moment,
+        "moment": route.timing,
         "only_visible": route.only_visible,
         "service": route.service.slug if route.service else None,
         "client": route.client.name if route.client else None,
     }
 
 
-def serialize_notice(notice: Notice) -> dict[str, Any]:
+def serialize_notice(notice: Notification) -> dict[str, Any]:
     """Serialize an outbox message and its delivery status."""
     return {
         "id": str(notice.pk),

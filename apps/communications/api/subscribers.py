@@ -22,7 +22,7 @@ def list_subscribers(request: Request, listing: Query[rest_api.Listing]) -> dict
     """Sorted by email address. Includes unconfirmed subscribers and those paused because emails bounced."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return rest_api.paginate(
-        request, subscriptions.list_for_organisation(request.organisation), order="address", render=as_json
+        request, subscriptions.list_for_organisation(request.organisation), order="email", render=as_json
     )
 
 
@@ -38,11 +38,11 @@ def as_json(subscription: Subscription) -> dict[str, Any]:
     """Serialize a subscription."""
     return {
         "id": str(subscription.pk),
-        "address": subscription.address,
+        "address": subscription.email,
         "incident": str(subscription.incident_id) if subscription.incident_id else None,
-        "parts": [selection.component.name for selection in subscription.parts.all()],
+        "parts": [selection.component.name for selection in subscription.components.all()],
         "state": subscription.state,
-        "asked_at": format_timestamp(subscription.asked_at),
+        "asked_at": format_timestamp(subscription.requested_at),
         "confirmed_at": format_timestamp(subscription.confirmed_at),
-        "paused_because": subscription.paused_because,
+        "paused_because": subscription.pause_reason,
     }

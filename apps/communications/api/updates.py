@@ -13,8 +13,8 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
-from apps.communications.models import Update, WaitingUpdate
+from apps.approvals.models import ApprovalRequest
+from apps.communications.models import PendingUpdate, Update
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_url
@@ -75,7 +75,7 @@ def create_following(request: Request, id: str) -> Status:
     incident = rest_api.get_or_404(Incident, request, pk=id)
     subscription = subscriptions.follow_incident(incident, by=rest_api.require_person(request))
     return Status(
-        201, {"id": str(subscription.pk), "address": subscription.address, "url": get_subscription_url(subscription)}
+        201, {"id": str(subscription.pk), "address": subscription.email, "url": get_subscription_url(subscription)}
     )
 
 
@@ -94,7 +94,7 @@ def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) ->
 def create_withdrawal(request: Request, id: str) -> Status:
     """Possible only while the approval request is undecided. Nothing is published."""
     rest_api.require_scope(request, rest_api.WRITE)
-    pending_update = rest_api.get_or_404(WaitingUpdate, request, pk=id)
+    pending_update = rest_api.get_or_404(PendingUpdate, request, pk=id)
     return Status(200, serialize_pending_update(approval.withdraw(pending_update, by=rest_api.require_person(request))))
 
 
@@ -157,10 +157,12 @@ def _post_update(request: Request, incident: Incident, body: NewUpdate, text: st
     return _build_response(outcome, 201)
 
 
-def _build_response(outcome: Update | Question, status: int) -> Status:
+def _build_response(outcome: Update | ApprovalRequest, status: int) -> Status:
     """Return the update, or 202 with the pending update if it needs approval."""
-    if isinstance(outcome, Question):
-        pending_update = WaitingUpdate.objects.select_related("author", "incident", "question").get(question=outcome)
+    if isinstance(outcome, ApprovalRequest):
+        pending_update = PendingUpdate.objects.select_related("author", "incident", "approval_request").get(
+            approval_request=outcome
+        )
         return Status(202, serialize_pending_update(pending_update))
     return Status(status, as_json(Update.objects.select_related("author", "incident").get(pk=outcome.pk)))
 
@@ -182,7 +184,7 @@ def as_json(update: Update) -> dict[str, Any]:
     }
 
 
-def serialize_pending_update(pending_update: WaitingUpdate) -> dict[str, Any]:
+def serialize_pending_update(pending_update: PendingUpdate) -> dict[str, Any]:
     """Serialize an update that is pending approval. Expects its incident, author and approval request to be loaded."""
     return {
         "id": str(pending_update.pk),
@@ -194,8 +196,8 @@ def serialize_pending_update(pending_update: WaitingUpdate) -> dict[str, Any]:
         "next_update_minutes": pending_update.next_update_minutes,
         "corrects": str(pending_update.corrects_id) if pending_update.corrects_id else None,
         "created_at": format_timestamp(pending_update.created_at),
-        "approval": str(pending_update.question_id),
-        "state": pending_update.question.state,
-        "expires_at": format_timestamp(pending_update.question.expires_at),
+        "approval": str(pending_update.approval_request_id),
+        "state": pending_update.approval_request.state,
+        "expires_at": format_timestamp(pending_update.approval_request.expires_at),
         "html_url": settings.BASE_URL + reverse("communications:waiting", args=[pending_update.incident_id]),
     }

@@ -23,7 +23,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.models import ChatAccount, Notice
+from apps.communications.models import ChatAccount, Notification
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.providers.connections import credentials
@@ -119,7 +119,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
         team=token.team,
         account=token.account,
         name=token.name or token.account,
-        place=token.connection.name,
+        connection_name=token.connection.name,
         ticket=token.nonce,
         expires_at=now + LINK_TTL,
     )
@@ -131,7 +131,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
         raise ApplicationError(
             f"{TOKEN_USED_MESSAGE if is_token_used else ALREADY_LINKED_MESSAGE} Nothing was changed."
         ) from None
-    record_event(events.CHAT_LINKED, chat_account, by=by, account=chat_account.name, place=chat_account.place)
+    record_event(events.CHAT_LINKED, chat_account, by=by, account=chat_account.name, place=chat_account.connection_name)
     text = f"This account is now linked to {by.name} in Rollback Portal. Your button clicks will be attributed to them."
     enqueue(
         token.connection,
@@ -151,7 +151,7 @@ def unlink_account(account: ChatAccount, *, by: Person) -> ChatAccount:
     if account.ended_at is None:
         account.ended_at = database_now()
         account.save(update_fields=["ended_at"])
-        record_event(events.CHAT_UNLINKED, account, by=by, account=account.name, place=account.place)
+        record_event(events.CHAT_UNLINKED, account, by=by, account=account.name, place=account.connection_name)
     return account
 
 
@@ -192,14 +192,14 @@ def get_mention_handles(connection: Connection, people: Iterable[Any]) -> dict[A
     }
 
 
-def get_transport_label(notice: Notice) -> str:
+def get_transport_label(notice: Notification) -> str:
     """Return the name of the notification's connection or device, or "Email" for the portal's email backend."""
     if notice.connection is not None:
         return notice.connection.name
     return notice.device.name if notice.device else "Email"
 
 
-def get_recipient_label(notice: Notice) -> str:
+def get_recipient_label(notice: Notification) -> str:
     """Return the name of the notice's channel, or of the recipient if it is a direct message."""
     if notice.person is not None:
         return notice.person.name

@@ -14,7 +14,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts import mfa_policy
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.matching import is_production
@@ -34,7 +34,7 @@ NOT_LINKED_MESSAGE = (
 REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision was not recorded."
 
 
-def may_vote_in_chat(approval_request: Question) -> PermissionResult:
+def may_vote_in_chat(approval_request: ApprovalRequest) -> PermissionResult:
     """Check whether a request can be voted on by button: never for production or if details need review."""
     if _affects_production(approval_request):
         return deny("Production changes must be approved in the portal.")
@@ -45,7 +45,7 @@ def may_vote_in_chat(approval_request: Question) -> PermissionResult:
     return ALLOWED
 
 
-def _affects_production(approval_request: Question) -> bool:
+def _affects_production(approval_request: ApprovalRequest) -> bool:
     """Return True if the request affects production, using the scopes recorded when it was created, if any."""
     # A request without an environment is treated as production, the stricter case.
     if approval_request.environment is None:
@@ -56,7 +56,7 @@ def _affects_production(approval_request: Question) -> bool:
     return reaches_production(approval_request.environment)
 
 
-def build_approval_buttons(approval_request: Question) -> tuple[Button, ...]:
+def build_approval_buttons(approval_request: ApprovalRequest) -> tuple[Button, ...]:
     """Return the buttons for an approval message: vote buttons if allowed, and a link to the request."""
     if approval_request.state != "open":
         return (Button("View result", READ, url=get_request_url(approval_request)),)
@@ -75,7 +75,7 @@ def build_approval_buttons(approval_request: Question) -> tuple[Button, ...]:
     )
 
 
-def get_request_url(approval_request: Question) -> str:
+def get_request_url(approval_request: ApprovalRequest) -> str:
     """Return the absolute URL of the approval request's page."""
     return approval_request.url if approval_request.url.startswith("http") else settings.BASE_URL + approval_request.url
 
@@ -141,10 +141,10 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
     return VOTE_CONFIRMATIONS[interaction.action].format(title=approval_request.title)
 
 
-def _find_approval_request(connection: Connection, request_id: str) -> Question | None:
+def _find_approval_request(connection: Connection, request_id: str) -> ApprovalRequest | None:
     try:
         pk = UUID(request_id)
     except ValueError:
         return None
-    approval_requests = Question.objects.select_related("environment")
+    approval_requests = ApprovalRequest.objects.select_related("environment")
     return approval_requests.filter(pk=pk, organisation_id=connection.organisation_id).first()

@@ -17,14 +17,14 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import Q
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts
 from apps.communications.chat.buttons import build_approval_buttons
-from apps.communications.models import LiveMessageKind, LivingNotice, Notice, Route
+from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.status_words import PHASES
 from apps.communications.time_format import format_local_time
@@ -58,13 +58,15 @@ MAX_FAILURES = 20
 
 def schedule_refresh(event: Event) -> int:
     """Mark the messages that display this event's subject as due for a refresh. Return how many."""
-    subject_filter = Q(notice__incident=event.incident_id, shows=LiveMessageKind.INCIDENT) if event.incident_id else Q()
-    if event.subject_kind == "question":
-        subject_filter |= Q(notice__question=event.subject_id, shows=LiveMessageKind.QUESTION)
-    live_notices = LivingNotice.objects.filter(
-        subject_filter, organisation_id=event.organisation_id, notice__state="delivered"
+    subject_filter = (
+        Q(notification__incident=event.incident_id, kind=LiveMessageKind.INCIDENT) if event.incident_id else Q()
     )
-    return live_notices.update(look_at=clock_timestamp()) if subject_filter else 0
+    if event.subject_kind == "question":
+        subject_filter |= Q(notification__approval_request=event.subject_id, kind=LiveMessageKind.QUESTION)
+    live_notices = LiveMessage.objects.filter(
+        subject_filter, organisation_id=event.organisation_id, notification__state="delivered"
+    )
+    return live_notices.update(next_check_at=clock_timestamp()) if subject_filter else 0
 
 
 def refresh_due() -> int:
@@ -79,48 +81,50 @@ def compute_fingerprint(message: Message) -> str:
 
 def record_posted_content(notice: Any, message: Message) -> None:
     """Store the fingerprint of a newly posted message and schedule its first recheck."""
-    live_notices = LivingNotice.objects.filter(notice=notice)
-    live_notices.update(said=compute_fingerprint(message), look_at=database_now() + RECHECK_INTERVAL)
+    live_notices = LiveMessage.objects.filter(notification=notice)
+    live_notices.update(content_hash=compute_fingerprint(message), next_check_at=database_now() + RECHECK_INTERVAL)
 
 
-def _claim_due() -> list[LivingNotice]:
+def _claim_due() -> list[LiveMessage]:
     """Claim due messages by setting `look_at` to the lease expiry, which also identifies the claim."""
     now = database_now()
     with transaction.atomic():
-        due = LivingNotice.objects.select_for_update(skip_locked=True, of=("self",))
-        due = due.filter(look_at__lte=now, notice__state="delivered").select_related("notice__connection")
-        claimed = list(due.order_by("look_at")[:BATCH_SIZE])
+        due = LiveMessage.objects.select_for_update(skip_locked=True, of=("self",))
+        due = due.filter(next_check_at__lte=now, notification__state="delivered").select_related(
+            "notification__connection"
+        )
+        claimed = list(due.order_by("next_check_at")[:BATCH_SIZE])
         for live_notice in claimed:
-            live_notice.look_at = now + LEASE_DURATION
-            live_notice.save(update_fields=["look_at"])
+            live_notice.next_check_at = now + LEASE_DURATION
+            live_notice.save(update_fields=["next_check_at"])
     return claimed
 
 
-def _refresh_message(live_notice: LivingNotice) -> bool:
+def _refresh_message(live_notice: LiveMessage) -> bool:
     """Edit the message if it is out of date and schedule the next check or retry. Return True if it was edited."""
-    message, is_final = build_card(live_notice.notice, live_notice.shows)
-    if compute_fingerprint(message) == live_notice.said:
-        _save_result(live_notice, look_at=None if is_final else database_now() + RECHECK_INTERVAL)
+    message, is_final = build_card(live_notice.notification, live_notice.kind)
+    if compute_fingerprint(message) == live_notice.content_hash:
+        _save_result(live_notice, next_check_at=None if is_final else database_now() + RECHECK_INTERVAL)
         return False
     outcome = _edit_message(live_notice, message)
     now = database_now()
     if outcome.kind is OutcomeKind.SUCCEEDED:
         _save_result(
             live_notice,
-            said=compute_fingerprint(message),
+            content_hash=compute_fingerprint(message),
             failures=0,
-            look_at=None if is_final else now + RECHECK_INTERVAL,
+            next_check_at=None if is_final else now + RECHECK_INTERVAL,
         )
         return True
     should_give_up = outcome.kind is OutcomeKind.REJECTED or live_notice.failures >= MAX_FAILURES
     backoff_seconds = BACKOFF_SECONDS[min(live_notice.failures, len(BACKOFF_SECONDS) - 1)]
     retry_at = now + timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
-    _save_result(live_notice, failures=live_notice.failures + 1, look_at=None if should_give_up else retry_at)
+    _save_result(live_notice, failures=live_notice.failures + 1, next_check_at=None if should_give_up else retry_at)
     return False
 
 
-def _edit_message(live_notice: LivingNotice, message: Message) -> Outcome:
-    notice = live_notice.notice
+def _edit_message(live_notice: LiveMessage, message: Message) -> Outcome:
+    notice = live_notice.notification
     provider = get_chat_provider(notice.connection)
     if provider is None:
         connection_name = notice.connection.name
@@ -134,14 +138,14 @@ def _edit_message(live_notice: LivingNotice, message: Message) -> Outcome:
     return provider.update_message(config, notice.external_reference, addressed_message, attempt)
 
 
-def _save_result(live_notice: LivingNotice, **fields: Any) -> None:
+def _save_result(live_notice: LiveMessage, **fields: Any) -> None:
     """Save the result if the lease is still held.
 
     If the subject changed meanwhile or another worker took over, force an immediate refresh instead.
     """
-    queryset = LivingNotice.objects.filter(pk=live_notice.pk)
-    if not queryset.filter(look_at=live_notice.look_at).update(**fields):
-        queryset.update(said="", look_at=database_now())
+    queryset = LiveMessage.objects.filter(pk=live_notice.pk)
+    if not queryset.filter(next_check_at=live_notice.next_check_at).update(**fields):
+        queryset.update(content_hash="", next_check_at=database_now())
 
 
 TITLE_BY_STATE = {
@@ -156,12 +160,12 @@ TITLE_BY_STATE = {
 VOTE_LABELS = {"approve": "Approved by", "reject": "Rejected by"}
 
 
-def build_card(notice: Notice, kind: str) -> tuple[Message, bool]:
+def build_card(notice: Notification, kind: str) -> tuple[Message, bool]:
     """Return the current content of a self-updating message, and whether that content is final."""
     if notice.update_id:  # a correction replaces the original text
         return Message(notice.text, mentions=tuple(notice.mentions)), True
     if kind == LiveMessageKind.INCIDENT:
-        incident = Incident.objects.with_related().select_related("organisation").get(notices=notice)
+        incident = Incident.objects.with_related().select_related("organisation").get(notifications=notice)
         is_internal = _is_internal_chat(notice.required_connection)
         card = (
             replace(_build_internal_card(incident), mentions=tuple(notice.mentions))
@@ -169,12 +173,12 @@ def build_card(notice: Notice, kind: str) -> tuple[Message, bool]:
             else _build_public_card(incident)
         )
         return card, incident.state == IncidentState.RESOLVED
-    approval_requests = Question.objects.select_related("organisation", "incident", "environment")
-    approval_request = approval_requests.prefetch_related("seats", "votes__person").get(notices=notice)
+    approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
+    approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notice)
     return _build_approval_card(approval_request, notice.required_connection), approval_request.state != "open"
 
 
-def _build_approval_card(approval_request: Question, connection: Connection) -> Message:
+def _build_approval_card(approval_request: ApprovalRequest, connection: Connection) -> Message:
     """Build the approval card: subject, required approvers, deadline and votes. Mentions only pending approvers."""
     is_open = approval_request.state == "open"
     return Message(
@@ -188,7 +192,7 @@ def _build_approval_card(approval_request: Question, connection: Connection) -> 
     )
 
 
-def _iter_approval_facts(approval_request: Question, is_open: bool) -> Iterator[str]:
+def _iter_approval_facts(approval_request: ApprovalRequest, is_open: bool) -> Iterator[str]:
     role_labels = get_role_names(approval_request.organisation_id)
     if approval_request.incident:
         yield f"Incident: {approval_request.incident.severity} {approval_request.incident.title}"
@@ -201,7 +205,7 @@ def _iter_approval_facts(approval_request: Question, is_open: bool) -> Iterator[
         yield f"{VOTE_LABELS[vote.decision]}: {vote.person.name}, {role_labels.get(vote.role, vote.role)}"
 
 
-def _list_pending_approver_handles(approval_request: Question, connection: Connection) -> list[str]:
+def _list_pending_approver_handles(approval_request: ApprovalRequest, connection: Connection) -> list[str]:
     """Return the mention handles of eligible approvers who have not voted yet."""
     roles = sorted({role for slot in list_open_slots(approval_request) for role in slot.roles})
     if not roles:

@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from apps.accounts.actors import Principal
 from apps.communications import events
-from apps.communications.models import Counterpart, Notice, Route
+from apps.communications.models import LinkedIncident, Notification, Route
 from apps.communications.permissions import may_post_update
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
@@ -29,7 +29,9 @@ REFERENCE_RE = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 @transaction.atomic
-def link_external_incident(incident: Incident, connection: Connection, reference: str, *, by: Principal) -> Counterpart:
+def link_external_incident(
+    incident: Incident, connection: Connection, reference: str, *, by: Principal
+) -> LinkedIncident:
     """Link an external incident by its id or URL, and make the notices that waited for the link due.
 
     Raises ForbiddenError or InvalidInputError.
@@ -40,8 +42,8 @@ def link_external_incident(incident: Incident, connection: Connection, reference
     external_id = reference.strip().rstrip("/").rpartition("/")[2].lstrip("#")
     if not REFERENCE_RE.fullmatch(external_id):
         raise InvalidInputError("Enter the incident number, ID (such as Q1ABCD2EFGH) or URL.", field="reference")
-    defaults = {"organisation_id": incident.organisation_id, "reference": external_id, "named_by_id": by.pk}
-    external_incident, _ = Counterpart.objects.update_or_create(
+    defaults = {"organisation_id": incident.organisation_id, "reference": external_id, "linked_by_id": by.pk}
+    external_incident, _ = LinkedIncident.objects.update_or_create(
         incident=incident, connection=connection, defaults=defaults
     )
     record_event(
@@ -52,17 +54,19 @@ def link_external_incident(incident: Incident, connection: Connection, reference
         reference=external_id,
         connection=connection.name,
     )
-    waiting_notices = Notice.objects.filter(incident=incident, connection=connection, state="waiting")
+    waiting_notices = Notification.objects.filter(incident=incident, connection=connection, state="waiting")
     waiting_notices.update(next_attempt_at=database_now())
     return external_incident
 
 
 def get_reference(incident: Incident, connection: Connection) -> str:
     """Return the incident's reference in the external system, or an empty string if it is unknown."""
-    linked = Counterpart.objects.filter(incident=incident, connection=connection)
+    linked = LinkedIncident.objects.filter(incident=incident, connection=connection)
     if reference := linked.values_list("reference", flat=True).first():
         return reference
-    pages = Notice.objects.filter(incident=incident, connection=connection, update=None).exclude(external_reference="")
+    pages = Notification.objects.filter(incident=incident, connection=connection, update=None).exclude(
+        external_reference=""
+    )
     if reference := pages.order_by("-created_at").values_list("external_reference", flat=True).first():
         return reference
     # Fall back to the playbook input of the five most recent rollbacks.
@@ -77,7 +81,7 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
     PagerDuty assigns the id asynchronously, so this queries it and stores the id on the notice. Raises the errors of
     credential decryption (corrupt ciphertext or missing keys).
     """
-    pages = Notice.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
+    pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
     page = pages.order_by("-created_at").first()
     if page is None:
         return ""
@@ -87,7 +91,7 @@ def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
         credentials.load_config(connection), trigger, attempt
     )
     reference = str(observation.readings.get("incident") or "")[:64]
-    Notice.objects.filter(pk=page.pk).update(external_reference=reference)
+    Notification.objects.filter(pk=page.pk).update(external_reference=reference)
     return reference
 
 

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.actors import Principal
-from apps.accounts.models import Role, RoleHolding
+from apps.accounts.models import Role, RoleAssignment
 from apps.accounts.on_call.schedule import list_on_call
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -94,7 +94,7 @@ def set_groups(connection: Connection, *, by: Principal, groups: Mapping[str, st
 def _list_people_to_mention(organisation_id: Any, slugs: Iterable[str]) -> list[Any]:
     """Return the ids of the roles' holders. If any holders of a role are on call, return only those."""
     holders: dict[str, list[Any]] = {}
-    holdings = RoleHolding.objects.filter(
+    holdings = RoleAssignment.objects.filter(
         organisation_id=organisation_id, role__slug__in=list(slugs), person__active=True
     )
     for slug, person_id in holdings.values_list("role__slug", "person"):

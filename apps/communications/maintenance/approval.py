@@ -11,12 +11,12 @@ from django.utils import timezone
 
 from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.communications.maintenance.publishing import Announcement, publish, save_revision
-from apps.communications.models import Component, Maintenance, WaitingMaintenance
+from apps.communications.models import Component, Maintenance, PendingMaintenance
 from apps.communications.time_format import format_local_time
 from apps.communications.updates.approval import KIND as EXTERNAL_UPDATE_KIND
 from apps.deployments.models import ReleaseWindow
@@ -45,7 +45,7 @@ def request_approval(
     policy_decision: PolicyDecision,
     maintenance: Maintenance | None = None,
     window: ReleaseWindow | None = None,
-) -> Question:
+) -> ApprovalRequest:
     """Store the announcement and create an approval request for it. Raises ForbiddenError.
 
     Idempotent: an open request with the same content and requester is returned instead.
@@ -59,7 +59,7 @@ def request_approval(
         "maintenance": _to_json_value(maintenance.pk if maintenance else None),
         "window": _to_json_value(window.pk if window else None),
     }
-    open_requests = Question.objects.filter(organisation=organisation, kind=KIND, state="open", requester=by)
+    open_requests = ApprovalRequest.objects.filter(organisation=organisation, kind=KIND, state="open", requester=by)
     if existing := open_requests.filter(content_hash=approval_requests.hash_content(content)).first():
         return existing
     approval_request = approval_requests.request_approval(
@@ -73,24 +73,24 @@ def request_approval(
         rule_reason=policy_decision.explanation[:300],
         **policy_decision.as_request_kwargs(),
     )
-    WaitingMaintenance.objects.create(
-        organisation=organisation, question=approval_request, maintenance=maintenance, author=by, given=content
+    PendingMaintenance.objects.create(
+        organisation=organisation, approval_request=approval_request, maintenance=maintenance, author=by, fields=content
     )
     return approval_request
 
 
-def publish_approved(approval_request: Question, by: Person | System) -> None:
+def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Publish exactly the approved announcement, attributed to its author.
 
     Raises ApplicationError if it has ended, a component was removed, or the maintenance was cancelled.
     """
-    pending = WaitingMaintenance.objects.select_related("author", "organisation").get(question=approval_request)
+    pending = PendingMaintenance.objects.select_related("author", "organisation").get(approval_request=approval_request)
     announcement = Announcement(
-        title=pending.given["title"],
-        text=pending.given["text"],
-        starts_at=datetime.fromisoformat(pending.given["starts_at"]),
-        ends_at=datetime.fromisoformat(pending.given["ends_at"]),
-        parts=tuple(UUID(component_id) for component_id in pending.given["parts"]),
+        title=pending.fields["title"],
+        text=pending.fields["text"],
+        starts_at=datetime.fromisoformat(pending.fields["starts_at"]),
+        ends_at=datetime.fromisoformat(pending.fields["ends_at"]),
+        parts=tuple(UUID(component_id) for component_id in pending.fields["parts"]),
     )
     component_count = Component.objects.filter(organisation=pending.organisation, pk__in=announcement.parts).count()
     if announcement.ends_at <= timezone.now() or component_count != len(announcement.parts):
@@ -99,7 +99,7 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
             "published. Create a new announcement."
         )
     if pending.maintenance_id is None:
-        window = ReleaseWindow.objects.filter(pk=pending.given["window"]).first() if pending.given["window"] else None
+        window = ReleaseWindow.objects.filter(pk=pending.fields["window"]).first() if pending.fields["window"] else None
         publish(pending.organisation, announcement, by=pending.author, window=window)
         return
     queryset = Maintenance.objects.select_for_update(of=("self",)).select_related("organisation")
@@ -109,17 +109,17 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
     save_revision(maintenance, announcement, by=pending.author)
 
 
-def list_facts(approval_request: Question) -> list[Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the text and times for approvers, as the public would see them."""
-    pending = WaitingMaintenance.objects.select_related("organisation").get(question=approval_request)
+    pending = PendingMaintenance.objects.select_related("organisation").get(approval_request=approval_request)
     since, until = (
-        format_local_time(pending.organisation, datetime.fromisoformat(pending.given[field_name]))
+        format_local_time(pending.organisation, datetime.fromisoformat(pending.fields[field_name]))
         for field_name in ("starts_at", "ends_at")
     )
-    component_names = Component.objects.filter(pk__in=pending.given["parts"]).values_list("name", flat=True)
+    component_names = Component.objects.filter(pk__in=pending.fields["parts"]).values_list("name", flat=True)
     return [
-        Fact("Title", pending.given["title"]),
-        Fact("Message", pending.given["text"] or "None (title only)"),
+        Fact("Title", pending.fields["title"]),
+        Fact("Message", pending.fields["text"] or "None (title only)"),
         Fact("Schedule", f"{since} to {until}"),
         Fact("Affected components", ", ".join(component_names)),
         Fact("On approval", "The announcement is published on the status page immediately and emailed to subscribers."),

@@ -10,7 +10,7 @@ from typing import Any
 from django.db.models import Prefetch
 
 from apps.communications import status_words
-from apps.communications.models import Maintenance, MaintenancePart
+from apps.communications.models import Maintenance, MaintenanceComponent
 from apps.communications.time_format import format_local_time
 from apps.timeline import icalendar
 
@@ -28,10 +28,10 @@ class MaintenanceCalendar:
 
 def get_calendar(organisation_id: Any, now: datetime, *, since: datetime) -> MaintenanceCalendar:
     """Return the organisation's maintenance that ends after `since`. Two queries."""
-    parts = MaintenancePart.objects.select_related("component").order_by("component__position", "component__name")
+    parts = MaintenanceComponent.objects.select_related("component").order_by("component__position", "component__name")
     queryset = Maintenance.objects.filter(organisation_id=organisation_id, ends_at__gte=since)
     queryset = queryset.select_related("organisation", "window")
-    entries = list(queryset.prefetch_related(Prefetch("parts", parts)).order_by("-starts_at")[:MAX_ENTRIES])
+    entries = list(queryset.prefetch_related(Prefetch("components", parts)).order_by("-starts_at")[:MAX_ENTRIES])
     by_state: dict[str, list[Maintenance]] = {"under_way": [], "ahead": [], "over": [], "cancelled": []}
     for maintenance in entries:
         by_state[maintenance.stage(now)].append(maintenance)
@@ -45,7 +45,7 @@ def format_announcement(maintenance: Maintenance) -> tuple[str, str]:
         format_local_time(maintenance.organisation, timestamp)
         for timestamp in (maintenance.starts_at, maintenance.ends_at)
     )
-    component_names = ", ".join(part.component.name for part in maintenance.parts.all())
+    component_names = ", ".join(part.component.name for part in maintenance.components.all())
     prefix = status_words.MAINTENANCE_CANCELLED if maintenance.cancelled_at else status_words.MAINTENANCE
     if maintenance.revision > 1 and not maintenance.cancelled_at:
         prefix = status_words.MAINTENANCE_CHANGED
@@ -57,7 +57,7 @@ def render_ical(calendar_name: str, entries: Sequence[Maintenance], page_url: st
     """Render maintenance as a subscribable iCalendar feed (RFC 5545). `page_url` is the status page."""
     lines = [f"X-WR-CALNAME:{icalendar.escape_text(calendar_name)}"]
     for maintenance in entries:
-        component_names = ", ".join(part.component.name for part in maintenance.parts.all())
+        component_names = ", ".join(part.component.name for part in maintenance.components.all())
         lines += [
             "BEGIN:VEVENT",
             f"UID:{maintenance.pk}",

@@ -14,7 +14,7 @@ from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.maintenance import approval
@@ -33,7 +33,7 @@ MAX_TEXT_LENGTH = 4000
 @transaction.atomic
 def announce(
     organisation: Organisation, announcement: Announcement, *, by: Principal, window: ReleaseWindow | None = None
-) -> Maintenance | Question:
+) -> Maintenance | ApprovalRequest:
     """Announce planned maintenance publicly, optionally based on a release window.
 
     If external updates require approval, return the approval request and publish nothing yet. An identical announcement
@@ -55,7 +55,7 @@ def announce(
 
 
 @transaction.atomic
-def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principal) -> Maintenance | Question:
+def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principal) -> Maintenance | ApprovalRequest:
     """Change the text or schedule. The previous revision stays in the audit log; identical input is a no-op.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if the maintenance was cancelled or has ended.
@@ -85,7 +85,9 @@ def cancel(maintenance: Maintenance, *, by: Principal) -> Maintenance:
     Raises ForbiddenError, or ApplicationError if it has already ended.
     """
     maintenance = _lock(maintenance)
-    _require_permission(by, [part.component for part in maintenance.parts.select_related("component__environment")])
+    _require_permission(
+        by, [part.component for part in maintenance.components.select_related("component__environment")]
+    )
     if maintenance.cancelled_at is None:
         _require_not_ended(maintenance)
         maintenance.cancelled_at = timezone.now()
@@ -97,7 +99,7 @@ def cancel(maintenance: Maintenance, *, by: Principal) -> Maintenance:
 
 def get_current_announcement(maintenance: Maintenance) -> Announcement:
     """Return what is announced now."""
-    component_ids = tuple(sorted(maintenance.parts.values_list("component_id", flat=True)))
+    component_ids = tuple(sorted(maintenance.components.values_list("component_id", flat=True)))
     return Announcement(maintenance.title, maintenance.text, maintenance.starts_at, maintenance.ends_at, component_ids)
 
 

@@ -11,7 +11,7 @@ from uuid import UUID
 from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.communications import events
-from apps.communications.models import Maintenance, MaintenancePart
+from apps.communications.models import Maintenance, MaintenanceComponent
 from apps.communications.time_format import format_local_time
 from apps.deployments.models import ReleaseWindow
 from apps.timeline.audit_log import record_event
@@ -69,12 +69,14 @@ def get_model_fields(announcement: Announcement) -> dict[str, Any]:
 
 
 def _set_components(maintenance: Maintenance, component_ids: Collection[UUID]) -> None:
-    maintenance.parts.exclude(component__in=component_ids).delete()
+    maintenance.components.exclude(component__in=component_ids).delete()
     links = [
-        MaintenancePart(organisation_id=maintenance.organisation_id, maintenance=maintenance, component_id=component_id)
+        MaintenanceComponent(
+            organisation_id=maintenance.organisation_id, maintenance=maintenance, component_id=component_id
+        )
         for component_id in component_ids
     ]
-    MaintenancePart.objects.bulk_create(links, ignore_conflicts=True)
+    MaintenanceComponent.objects.bulk_create(links, ignore_conflicts=True)
 
 
 def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> dict[str, Any]:

@@ -13,19 +13,19 @@ from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
 from apps.communications.notifications.personal_messages import URGENT_SEVERITIES
 from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.outbox import enqueue
-from apps.detection.models import Alarm
+from apps.detection.models import IncidentDetection
 
 
 def page_on_call() -> int:
     """Queue notices for the last hour's alerts on unresolved incidents, once per severity. Return how many."""
-    recent_alerts = Alarm.objects.filter(raised_at__gt=Now() - SWEEP_WINDOW, incident__resolved_at=None)
+    recent_alerts = IncidentDetection.objects.filter(raised_at__gt=Now() - SWEEP_WINDOW, incident__resolved_at=None)
     return sum(_queue_alert_notices(alert) for alert in recent_alerts.select_related("incident__service"))
 
 
-def _queue_alert_notices(alert: Alarm) -> int:
+def _queue_alert_notices(alert: IncidentDetection) -> int:
     incident = alert.incident
     headline = f"{alert.severity} {incident.service.name}: {incident.title}"
-    text = f"{headline}\n{alert.told}\n{settings.BASE_URL}{incident.get_absolute_url()}"
+    text = f"{headline}\n{alert.description}\n{settings.BASE_URL}{incident.get_absolute_url()}"
     reason = f"alarm:{alert.pk}:{alert.severity}"
     roles = [CHAT_ROLE, PAGING_ROLE] if alert.severity in URGENT_SEVERITIES else [CHAT_ROLE]
     connections = [find_connection(role, incident, incident.organisation_id) for role in roles]

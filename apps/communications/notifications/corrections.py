@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from apps.communications.models import LiveMessageKind, LivingNotice, Notice
+from apps.communications.models import LiveMessage, LiveMessageKind, Notification
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import CORRECTION_PREFIX, enqueue
 from apps.timeline.clock import database_now
@@ -19,7 +19,7 @@ def apply_update_correction(event: Event) -> int:
     """Replace the text in a corrected update's chat notices and unsent notices. Return how many changed."""
     old_text = event.revises.details["text"] if event.revises else ""
     new_text = event.details["text"]
-    queryset = Notice.objects.filter(
+    queryset = Notification.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )
     notices = [
@@ -34,18 +34,20 @@ def apply_update_correction(event: Event) -> int:
         notice.save(update_fields=["text"])
         if notice.state != "waiting":
             # Clearing the fingerprint makes the live message refresh edit the posted message.
-            LivingNotice.objects.update_or_create(
+            LiveMessage.objects.update_or_create(
                 organisation_id=notice.organisation_id,
-                notice=notice,
-                shows=LiveMessageKind.INCIDENT,
-                defaults={"said": "", "look_at": database_now()},
+                notification=notice,
+                kind=LiveMessageKind.INCIDENT,
+                defaults={"content_hash": "", "next_check_at": database_now()},
             )
     return len(notices)
 
 
 def notify_pagers_of_change(event: Event) -> int:
     """Add a note to an incident's pages that its title or severity changed. Return the number queued."""
-    alert_notices = Notice.objects.filter(incident=event.incident_id, reason__startswith="alarm:", state="delivered")
+    alert_notices = Notification.objects.filter(
+        incident=event.incident_id, reason__startswith="alarm:", state="delivered"
+    )
     sent_notices = alert_notices.filter(connection__isnull=False).select_related("connection")
     pagers = {
         notice.required_connection for notice in sent_notices if not get_chat_provider(notice.required_connection)

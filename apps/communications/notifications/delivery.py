@@ -16,7 +16,7 @@ from django.db.models import Exists, OuterRef, Q
 from apps.accounts.models import Person
 from apps.communications import events
 from apps.communications.chat.accounts import get_recipient_label, get_transport_label
-from apps.communications.models import LiveMessageKind, Notice, PersonalChannel
+from apps.communications.models import LiveMessageKind, Notification, PersonalChannel
 from apps.communications.notifications import dispatcher
 from apps.communications.notifications.send_methods import REQUEST_CLOSED_MESSAGE, SendMethod, get_send_method
 from apps.communications.outbox.formats import get_chat_provider
@@ -41,7 +41,7 @@ MAX_URL_LENGTH = 500
 MAX_LOOKUP_ATTEMPTS = 6  # after this, resend even though the duplicate check still fails
 # An incident's updates are delivered in order, even after an outage. Subscriber emails for the same update do not block
 # each other.
-_EARLIER_UPDATES = Notice.objects.filter(
+_EARLIER_UPDATES = Notification.objects.filter(
     organisation_id=OuterRef("organisation_id"),
     connection=OuterRef("connection"),
     incident=OuterRef("incident"),
@@ -50,12 +50,12 @@ _EARLIER_UPDATES = Notice.objects.filter(
     created_at__lt=OuterRef("created_at"),
 ).exclude(update=OuterRef("update"), subscribers__gt=0)
 # A thread's root message is delivered before its replies.
-_PENDING_THREAD_ROOT = Notice.objects.filter(
+_PENDING_THREAD_ROOT = Notification.objects.filter(
     organisation_id=OuterRef("organisation_id"),
     connection=OuterRef("connection"),
     incident=OuterRef("incident"),
     channel=OuterRef("channel"),
-    living__shows=LiveMessageKind.INCIDENT,
+    live_message__kind=LiveMessageKind.INCIDENT,
     state__in=["waiting", "sending"],
 ).exclude(pk=OuterRef("pk"))
 _IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_PENDING_THREAD_ROOT)
@@ -72,22 +72,24 @@ def deliver_due() -> int:
 
 def mark_undelivered(connection: Connection, external_reference: str, reason: str) -> None:
     """Mark a notice as failed because the provider accepted it but could not reach the recipient."""
-    notices = Notice.objects.filter(connection=connection, external_reference=external_reference)
+    notices = Notification.objects.filter(connection=connection, external_reference=external_reference)
     notices.update(state="given_up", last_error=reason[:500])
 
 
 def cancel_pending_notices(person: Person, reason: str) -> None:
     """Give up on all undelivered notices to `person`."""
-    notices = Notice.objects.filter(person=person, state__in=["waiting", "sending"])
+    notices = Notification.objects.filter(person=person, state__in=["waiting", "sending"])
     notices.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
-def _claim_next() -> Notice | None:
+def _claim_next() -> Notification | None:
     """Lease the next due notice, subscriber emails last. A crashed worker's lease expires and is reclaimed."""
     now = database_now()
     with transaction.atomic():
-        unlocked = Notice.objects.select_for_update(skip_locked=True, of=("self",))
-        due = unlocked.select_related("connection", "question", "device", "person__user", "person__organisation")
+        unlocked = Notification.objects.select_for_update(skip_locked=True, of=("self",))
+        due = unlocked.select_related(
+            "connection", "approval_request", "device", "person__user", "person__organisation"
+        )
         due = due.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now).exclude(_IS_BLOCKED)
         notice = due.order_by("subscribers", "next_attempt_at", "created_at").first()
         if notice is not None:
@@ -99,16 +101,16 @@ def _claim_next() -> Notice | None:
     return notice
 
 
-def _renew_lease(notice: Notice) -> bool:
+def _renew_lease(notice: Notification) -> bool:
     """Extend the delivery lease. Return False if another worker has claimed the notice.
 
     Every claim increments `attempts`, so it serves as a fencing token.
     """
-    still_ours = Notice.objects.filter(pk=notice.pk, state="sending", attempts=notice.attempts)
+    still_ours = Notification.objects.filter(pk=notice.pk, state="sending", attempts=notice.attempts)
     return bool(still_ours.update(next_attempt_at=database_now() + LEASE_DURATION))
 
 
-def _send(notice: Notice) -> Outcome:
+def _send(notice: Notification) -> Outcome:
     """Send the notice, unless the provider shows that an earlier attempt delivered it.
 
     Provider and decryption failures are returned as outcomes, not raised. Searching a long channel can outlast the
@@ -141,7 +143,7 @@ def _send(notice: Notice) -> Outcome:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
 
 
-def _resend_unverified(method: SendMethod, attempt: AttemptContext, notice: Notice, reason: str) -> Outcome:
+def _resend_unverified(method: SendMethod, attempt: AttemptContext, notice: Notification, reason: str) -> Outcome:
     """Handle a failed duplicate check: retry later, or after MAX_LOOKUP_ATTEMPTS resend anyway.
 
     A duplicate is preferred to a lost message. The audit event is written before the resend.
@@ -154,12 +156,12 @@ def _resend_unverified(method: SendMethod, attempt: AttemptContext, notice: Noti
 
 
 @transaction.atomic
-def _save_outcome(notice: Notice, outcome: Outcome) -> bool:
+def _save_outcome(notice: Notification, outcome: Outcome) -> bool:
     """Save an attempt's outcome, and return True if the notice was delivered.
 
     A worker that has lost its lease saves only a success, which is valid regardless of who holds the lease.
     """
-    queryset = Notice.objects.select_for_update(of=("self",)).select_related(
+    queryset = Notification.objects.select_for_update(of=("self",)).select_related(
         "connection", "incident", "person", "device"
     )
     locked_notice = queryset.filter(pk=notice.pk, state__in=["waiting", "sending"]).first()
@@ -190,23 +192,23 @@ def _save_outcome(notice: Notice, outcome: Outcome) -> bool:
     return locked_notice.state == "delivered"
 
 
-def _defer_other_emails(notice: Notice, outcome: Outcome) -> None:
+def _defer_other_emails(notice: Notification, outcome: Outcome) -> None:
     """Apply the same backoff to the other portal emails.
 
     Otherwise an unresponsive mail server would block every channel once per email.
     """
     if notice.connection_id or notice.device_id or outcome.kind is not OutcomeKind.NOT_SENT:
         return
-    waiting_emails = Notice.objects.filter(connection=None, way=PersonalChannel.MAIL, state="waiting").exclude(
-        pk=notice.pk
-    )
+    waiting_emails = Notification.objects.filter(
+        connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
+    ).exclude(pk=notice.pk)
     due = waiting_emails.filter(next_attempt_at__lt=notice.next_attempt_at).select_for_update(skip_locked=True)
-    Notice.objects.filter(pk__in=list(due.values_list("pk", flat=True))).update(
+    Notification.objects.filter(pk__in=list(due.values_list("pk", flat=True))).update(
         next_attempt_at=notice.next_attempt_at, last_error=notice.last_error
     )
 
 
-def _record_final_outcome(notice: Notice, outcome: Outcome, event_kind: EventKind) -> None:
+def _record_final_outcome(notice: Notification, outcome: Outcome, event_kind: EventKind) -> None:
     """Write the audit event for a final outcome.
 
     Subscriber emails were already logged once as a batch, and their addresses are never logged.
@@ -226,19 +228,19 @@ def _get_permalink(outcome: Outcome) -> str:
     return url if url.startswith(("https://", "http://")) and len(url) <= MAX_URL_LENGTH else ""
 
 
-def _should_give_up(notice: Notice, outcome: Outcome) -> bool:
+def _should_give_up(notice: Notification, outcome: Outcome) -> bool:
     """Return True if the error is permanent or the notification has used all its attempts."""
     is_permanent = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
     max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notice.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
     return is_permanent or notice.attempts >= max_attempts
 
 
-def _get_retry_delay(notice: Notice, outcome: Outcome) -> float:
+def _get_retry_delay(notice: Notification, outcome: Outcome) -> float:
     backoff_seconds = BACKOFF_SECONDS[min(notice.attempts, len(BACKOFF_SECONDS)) - 1]
     return max(backoff_seconds, outcome.retry_after_seconds or 0)
 
 
-def _record_delivery_event(notice: Notice, event_kind: EventKind, reason: str) -> None:
+def _record_delivery_event(notice: Notification, event_kind: EventKind, reason: str) -> None:
     """Write a delivery event to the audit log, except for private and routine personal messages."""
     if notice.connection is None:
         if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
@@ -257,7 +259,7 @@ def _record_delivery_event(notice: Notice, event_kind: EventKind, reason: str) -
     )
 
 
-def _describe_recipient(notice: Notice) -> str:
+def _describe_recipient(notice: Notification) -> str:
     """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano via Resend"."""
     transport, recipient = get_transport_label(notice), get_recipient_label(notice)
     return f"{recipient} via {transport}" if notice.person else " ".join(filter(None, (transport, recipient)))

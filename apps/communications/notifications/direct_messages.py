@@ -12,17 +12,17 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.approvals import events
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts, get_mention_handles
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
-from apps.communications.models import Notice, PersonalChannel
+from apps.communications.models import Notification, PersonalChannel
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
 from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.time_format import format_local_time
 from apps.deployments.events import RESERVATION_REQUESTED
-from apps.deployments.models import Occupancy
+from apps.deployments.models import Reservation
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
@@ -50,8 +50,8 @@ def notify_of_event(event: Event) -> int:
         post_and_mention(chat, recipients, text, **notice_fields)
         for chat in list_connections("chat", scope, organisation_id)
     )
-    if isinstance(subject, Question):
-        notice_fields["question"] = subject
+    if isinstance(subject, ApprovalRequest):
+        notice_fields["approval_request"] = subject
         pager = (
             find_connection(PAGING_ROLE, scope, organisation_id)
             if urgent and event.kind == events.ESCALATED.name
@@ -71,9 +71,9 @@ def notify_of_event(event: Event) -> int:
 
 def post_and_mention(chat: Connection, people: Iterable[Person], text: str, *, reason: str, **fields: Any) -> int:
     """Queue a chat message that mentions `people`, and a direct message to each one with a linked account."""
-    if Notice.objects.filter(connection=chat, reason=reason).exists():
+    if Notification.objects.filter(connection=chat, reason=reason).exists():
         return 0
-    person_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.ways_off]
+    person_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
     accounts = get_linked_accounts(chat, person_ids)
     with transaction.atomic():
         queued_count = enqueue(
@@ -86,25 +86,27 @@ def post_and_mention(chat: Connection, people: Iterable[Person], text: str, *, r
                 reason=f"{reason}:{person_id}",
                 channel=account,
                 person_id=person_id,
-                way=PersonalChannel.CHAT,
+                delivery_channel=PersonalChannel.CHAT,
                 **fields,
             )
             for person_id, account in accounts.items()
         )
 
 
-def _get_event_subject(event: Event) -> Question | Occupancy | None:
+def _get_event_subject(event: Event) -> ApprovalRequest | Reservation | None:
     """Return the approval request or reservation that the event refers to."""
-    manager: Any = Occupancy.objects if event.subject_kind == "occupancy" else Question.objects
+    manager: Any = Reservation.objects if event.subject_kind == "occupancy" else ApprovalRequest.objects
     return manager.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
 
 
-def _list_recipients(event: Event, subject: Question | Occupancy | None) -> list[Person]:
+def _list_recipients(event: Event, subject: ApprovalRequest | Reservation | None) -> list[Person]:
     """Return the people that the event names and, for an overdue approval, the approvers who have not voted."""
     person_ids = [*event.details.get("people", []), *event.details.get("substitutes", []), event.details.get("person")]
     people = Person.objects.filter(organisation_id=event.organisation_id, pk__in=filter(None, person_ids), active=True)
     pending_approvers = (
-        get_pending_approvers(subject) if event.kind == events.OVERDUE.name and isinstance(subject, Question) else {}
+        get_pending_approvers(subject)
+        if event.kind == events.OVERDUE.name and isinstance(subject, ApprovalRequest)
+        else {}
     )
     return list(dict.fromkeys([*people.select_related("user", "organisation"), *pending_approvers]))
 

@@ -19,14 +19,14 @@ from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.approvals import events
 from apps.approvals.events import APPROVAL_REQUESTED, REMINDER_SENT
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.slots import format_approvers, join_names
 from apps.communications.chat.buttons import get_request_url
 from apps.communications.chat.live_messages import schedule_refresh
 from apps.communications.events import UPDATE_CORRECTED, UPDATE_POSTED
-from apps.communications.models import LiveMessageKind, Notice, Update
+from apps.communications.models import LiveMessageKind, Notification, Update
 from apps.communications.notifications.channels import format_channel_name
 from apps.communications.notifications.corrections import apply_update_correction, notify_pagers_of_change
 from apps.communications.notifications.direct_messages import (
@@ -73,12 +73,12 @@ def sweep() -> int:
 
     Only open approval requests are scanned, so the cost does not grow with the audit log.
     """
-    open_requests = Question.objects.filter(state="open", asked_at__gt=Now() - SWEEP_WINDOW)
+    open_requests = ApprovalRequest.objects.filter(state="open", requested_at__gt=Now() - SWEEP_WINDOW)
     open_requests = open_requests.select_related("incident", "organisation")
-    initial_notices = Notice.objects.filter(question=OuterRef("pk"), reason__startswith="asked:")
+    initial_notices = Notification.objects.filter(approval_request=OuterRef("pk"), reason__startswith="asked:")
     queued_count = sum(
         notify_approvers(approval_request)
-        for approval_request in open_requests.exclude(Exists(initial_notices)).order_by("asked_at")
+        for approval_request in open_requests.exclude(Exists(initial_notices)).order_by("requested_at")
     )
     queued_count += sum(_on_reminder_requested(event) for event in _get_reminder_events(open_requests))
     queued_count += sum(_start_incident_thread(incident) for incident in _get_incidents_without_thread())
@@ -93,7 +93,7 @@ def sweep() -> int:
     return queued_count + sum(lifecycle.record_overdue(incident) for incident in overdue_incidents)
 
 
-def _get_reminder_events(open_requests: QuerySet[Question]) -> QuerySet[Event]:
+def _get_reminder_events(open_requests: QuerySet[ApprovalRequest]) -> QuerySet[Event]:
     """Return the reminder events for these approval requests."""
     request_keys = list(open_requests.values_list("organisation_id", "pk"))
     return Event.objects.filter(
@@ -106,14 +106,14 @@ def _get_reminder_events(open_requests: QuerySet[Question]) -> QuerySet[Event]:
 
 def _get_incidents_without_thread() -> QuerySet[Incident]:
     """Return recent incidents that have a chat connection but no thread yet."""
-    thread_roots = Notice.objects.filter(incident=OuterRef("pk"), living__shows=LiveMessageKind.INCIDENT)
+    thread_roots = Notification.objects.filter(incident=OuterRef("pk"), live_message__kind=LiveMessageKind.INCIDENT)
     chat_links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"), role=CHAT_ROLE)
     recent_incidents = Incident.objects.active().filter(declared_at__gt=Now() - SWEEP_WINDOW)
     return recent_incidents.filter(Exists(chat_links)).exclude(Exists(thread_roots))
 
 
 @transaction.atomic
-def notify_approvers(approval_request: Question) -> int:
+def notify_approvers(approval_request: ApprovalRequest) -> int:
     """Notify eligible approvers in the environment's chat and individually: subject, deadline and data loss."""
     if approval_request.state != "open":
         return 0
@@ -135,7 +135,7 @@ def notify_approvers(approval_request: Question) -> int:
         more_losses = f" (and {len(approval_request.losses) - 1} more)" if len(approval_request.losses) > 1 else ""
         lines.insert(1, f"Data loss: {approval_request.losses[0].rstrip('.')}{more_losses}")
     if on_call_text := schedule.format_on_call_names(
-        approval_request.organisation_id, {role for slot in approval_request.seats.all() for role in slot.roles}
+        approval_request.organisation_id, {role for slot in approval_request.slots.all() for role in slot.roles}
     ):
         lines.append(f"On call: {on_call_text}.")
     if approval_request.incident:
@@ -143,10 +143,10 @@ def notify_approvers(approval_request: Question) -> int:
     text, reason = "\n".join([*lines, get_request_url(approval_request)]), f"asked:{approval_request.pk}"
     notice_fields: dict[str, Any] = {
         "reason": reason,
-        "question": approval_request,
+        "approval_request": approval_request,
         "incident": approval_request.incident,
     }
-    queued_count = sum(enqueue(chat, text, shows=LiveMessageKind.QUESTION, **notice_fields) for chat in chats)
+    queued_count = sum(enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, **notice_fields) for chat in chats)
     ring_ids = (
         _get_ring_recipient_ids(approval_request, channels.people) if is_urgent(approval_request.incident) else set()
     )
@@ -155,12 +155,12 @@ def notify_approvers(approval_request: Question) -> int:
     )
 
 
-def _get_ring_recipient_ids(approval_request: Question, people: Sequence[Person]) -> set[Any]:
+def _get_ring_recipient_ids(approval_request: ApprovalRequest, people: Sequence[Person]) -> set[Any]:
     """Return the IDs of the users whose quiet hours the first notification overrides.
 
     These are the on-call approvers or, if there are none, all eligible approvers.
     """
-    roles = {role for slot in approval_request.seats.all() for role in slot.roles}
+    roles = {role for slot in approval_request.slots.all() for role in slot.roles}
     on_call_groups = schedule.get_role_contacts(
         approval_request.organisation_id, roles, excluded_person_id=approval_request.requester_id
     ).values()
@@ -170,22 +170,25 @@ def _get_ring_recipient_ids(approval_request: Question, people: Sequence[Person]
 
 
 @transaction.atomic
-def remind_approvers(approval_request: Question, event: Event) -> int:
+def remind_approvers(approval_request: ApprovalRequest, event: Event) -> int:
     """Remind pending approvers in chat and individually. The event id is the deduplication key."""
     reason = f"asked-again:{event.pk}"
     already_sent = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
-    if approval_request.state != "open" or Notice.objects.filter(already_sent, question=approval_request).exists():
+    if (
+        approval_request.state != "open"
+        or Notification.objects.filter(already_sent, approval_request=approval_request).exists()
+    ):
         return 0
     deadline = format_local_time(approval_request.organisation, approval_request.current_deadline)
     lines = [
         f"Reminder: approval needed by {deadline}: {approval_request.title}",
         f"Waiting for {event.details['missing']} to approve or reject by {deadline}. Sent by {event.actor_name}.",
     ]
-    slot_roles = [slot.roles for slot in approval_request.seats.filter(position__in=event.details["seats"])]
+    slot_roles = [slot.roles for slot in approval_request.slots.filter(position__in=event.details["seats"])]
     pending_approvers = list(get_pending_approvers(approval_request, slot_roles))
     notice_fields: dict[str, Any] = {
         "reason": reason,
-        "question": approval_request,
+        "approval_request": approval_request,
         "incident": approval_request.incident,
     }
     text = "\n".join([*lines, get_request_url(approval_request)])
@@ -206,12 +209,12 @@ def remind_approvers(approval_request: Question, event: Event) -> int:
     return queued_count + notify_people(channels, "\n".join(lines), **notify_options, **notice_fields)
 
 
-def describe_reminder_channels(approval_request: Question, position: int | None) -> list[str]:
+def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None) -> list[str]:
     """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
     chat_labels = [
         (chat.name, format_channel_name(chat.settings.get("channel"))) for chat in _list_request_chats(approval_request)
     ]
-    slot_roles = None if position is None else [slot.roles for slot in approval_request.seats.filter(position=position)]
+    slot_roles = None if position is None else [slot.roles for slot in approval_request.slots.filter(position=position)]
     channels = RecipientChannels(
         get_pending_approvers(approval_request, slot_roles),
         approval_request.incident or approval_request,
@@ -233,7 +236,7 @@ def describe_reminder_channels(approval_request: Question, position: int | None)
     return [" ".join(filter(None, label_parts)) for label_parts in chat_labels] + personal_labels
 
 
-def _list_request_chats(approval_request: Question) -> list[Connection]:
+def _list_request_chats(approval_request: ApprovalRequest) -> list[Connection]:
     return list_connections(CHAT_ROLE, approval_request.incident or approval_request, approval_request.organisation_id)
 
 
@@ -252,8 +255,8 @@ def _on_reminder_requested(event: Event) -> int:
     return remind_approvers(approval_request, event) if approval_request else 0
 
 
-def _find_approval_request(event: Event) -> Question | None:
-    approval_requests = Question.objects.select_related("incident", "organisation")
+def _find_approval_request(event: Event) -> ApprovalRequest | None:
+    approval_requests = ApprovalRequest.objects.select_related("incident", "organisation")
     return approval_requests.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db.models import Q
 
 from apps.accounts.models import Person
-from apps.communications.models import ChatAccount, Device, Notice, Route, Subscription
+from apps.communications.models import ChatAccount, Device, Notification, Route, Subscription
 from apps.communications.notifications import delivery
 from apps.timeline.clock import database_now
 
@@ -13,7 +13,7 @@ from apps.timeline.clock import database_now
 def erase_contact_data(person: Person) -> None:
     """Cancel a person's pending notices and delete their contact data. Sent notices remain, without addresses."""
     ChatAccount.objects.filter(person=person).delete()
-    person_filter = Q(person=person) | Q(address__iexact=person.email)
+    person_filter = Q(person=person) | Q(email__iexact=person.email)
     Subscription.objects.filter(person_filter, organisation=person.organisation_id).delete()
     for route in Route.objects.filter(organisation=person.organisation_id):
         remaining = [email for email in route.recipients if email.lower() != person.email.lower()]
@@ -21,12 +21,12 @@ def erase_contact_data(person: Person) -> None:
             route.recipients = remaining
             route.save(update_fields=["recipients"])
     delivery.cancel_pending_notices(person, "The user's personal data was erased.")
-    Notice.objects.filter(person=person).update(recipients=[], external_url="")
+    Notification.objects.filter(person=person).update(recipients=[], external_url="")
     Device.objects.filter(person=person).update(
         name="",
         endpoint="",
         public_key="",
         secret="",
         ended_at=database_now(),
-        ended_because="The user's personal data was erased.",
+        end_reason="The user's personal data was erased.",
     )

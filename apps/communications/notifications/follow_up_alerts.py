@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.communications.notifications.dispatcher import SWEEP_WINDOW, enqueue, get_incident_chat
-from apps.rollbacks.models import Stage
+from apps.rollbacks.models import FollowUpStage
 from apps.rollbacks.states import StageState
 
 WARNING_BY_STATE = {
@@ -18,13 +18,15 @@ WARNING_BY_STATE = {
 
 def queue_warnings() -> int:
     """Queue one warning for each stage that ended as failed or unknown in the last hour. Return how many."""
-    failed_stages = Stage.objects.filter(state__in=sorted(WARNING_BY_STATE), finished_at__gt=Now() - SWEEP_WINDOW)
+    failed_stages = FollowUpStage.objects.filter(
+        state__in=sorted(WARNING_BY_STATE), finished_at__gt=Now() - SWEEP_WINDOW
+    )
     return sum(
         _queue_warning(stage) for stage in failed_stages.select_related("rollback__incident", "rollback__service")
     )
 
 
-def _queue_warning(stage: Stage) -> int:
+def _queue_warning(stage: FollowUpStage) -> int:
     run = stage.rollback
     chat = get_incident_chat(run.incident, run.organisation_id)
     if chat is None:

@@ -41,7 +41,7 @@ class RecipientChannels:
         for device in Device.objects.filter(person__in=person_ids, ended_at=None) if person_ids else ():
             self.devices[device.person_id].append(device)
         chats = list_connections("chat", subject, organisation_id) if person_ids else []
-        chat_person_ids = [person.pk for person in self.people if PersonalChannel.CHAT not in person.ways_off]
+        chat_person_ids = [person.pk for person in self.people if PersonalChannel.CHAT not in person.disabled_channels]
         self.chats = [(chat, get_linked_accounts(chat, chat_person_ids)) for chat in chats]
 
     def list_labels(self, person: Person) -> list[str]:
@@ -54,18 +54,18 @@ class RecipientChannels:
         """Return True if email can be sent to the person and they have not disabled it."""
         return (
             bool(person.email and (self.email_connection or self.has_email_backend))
-            and PersonalChannel.MAIL not in person.ways_off
+            and PersonalChannel.MAIL not in person.disabled_channels
         )
 
     def list_phone_channels(self, person: Person) -> Sequence[PersonalChannel]:
         """Return the person's enabled phone channels (SMS, call). Requires a number with a country code."""
         if self.phone_connection is None or not normalise_phone_number(person.phone):
             return []
-        return [channel for channel in TELEPHONY_CHANNELS if channel not in person.ways_off]
+        return [channel for channel in TELEPHONY_CHANNELS if channel not in person.disabled_channels]
 
     def list_devices(self, person: Person) -> Sequence[Device]:
         """Return the person's devices, or none if they have disabled push notifications."""
-        return [] if PersonalChannel.PHONE in person.ways_off else self.devices[person.pk]
+        return [] if PersonalChannel.PHONE in person.disabled_channels else self.devices[person.pk]
 
 
 def notify_people(

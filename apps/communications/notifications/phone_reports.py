@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.providers import registry
 from apps.providers.models import Connection
@@ -19,7 +19,7 @@ def handle_webhook(sender: Any, *, connection: Connection, payload: dict[str, An
     if report is None or not report.name:
         return
     if report.arrived:
-        notices = Notice.objects.filter(connection=connection, external_reference=report.name, shown_at=None)
+        notices = Notification.objects.filter(connection=connection, external_reference=report.name, shown_at=None)
         notices.update(shown_at=database_now())
     else:
         delivery.mark_undelivered(connection, report.name, report.reason)

@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.reminders import UnreachableApprovers
 from apps.approvals.rules.slots import join_names
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications.personal_messages import RecipientChannels
 from apps.communications.notifications.scoped_channels import list_connections
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
@@ -22,7 +22,7 @@ MAX_RECENT_NOTICES = 20
 
 
 def get_pending_approvers(
-    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
 ) -> dict[Person, frozenset[str]]:
     """Map the people who can still vote to their roles.
 
@@ -46,7 +46,7 @@ def get_pending_approvers(
 
 
 def find_unreachable_approvers(
-    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
 ) -> UnreachableApprovers | None:
     """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
 
@@ -97,9 +97,11 @@ def find_unreachable_approvers(
     )
 
 
-def _list_deliveries(approval_request: Question) -> list[tuple[Any, str, str]]:
+def _list_deliveries(approval_request: ApprovalRequest) -> list[tuple[Any, str, str]]:
     """Return (person id or None for a channel, state, last error) for each notice about the request."""
-    return list(Notice.objects.filter(question=approval_request).values_list("person_id", "state", "last_error"))
+    return list(
+        Notification.objects.filter(approval_request=approval_request).values_list("person_id", "state", "last_error")
+    )
 
 
 def _list_matching_ids(people: Mapping[Person, frozenset[str]], roles: Sequence[str]) -> list[Any]:
@@ -118,11 +120,13 @@ def _format_call_advice(people: Sequence[Person]) -> str:
     return f"Call {join_names(labels, 'or')}."
 
 
-def get_notification_log(approval_request: Question) -> dict[str, Any]:
+def get_notification_log(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Return a request's notices by channel and by person, including approvers who were not notified."""
-    queryset = Notice.objects.filter(question=approval_request).select_related("connection", "device", "person")
+    queryset = Notification.objects.filter(approval_request=approval_request).select_related(
+        "connection", "device", "person"
+    )
     notices = list(queryset.order_by("created_at"))
-    notices_by_person: dict[Person, list[Notice]] = (
+    notices_by_person: dict[Person, list[Notification]] = (
         {person: [] for person in get_pending_approvers(approval_request)} if approval_request.state == "open" else {}
     )
     for notice in notices:
@@ -137,7 +141,7 @@ def get_notification_log(approval_request: Question) -> dict[str, Any]:
 def get_person_context(person: Person) -> dict[str, Any]:
     """Return a person's notification channels across the organisation, and their most recent notices."""
     channels = RecipientChannels([person], None, person.organisation_id)
-    notices = Notice.objects.filter(person=person).select_related("connection", "device", "person")
+    notices = Notification.objects.filter(person=person).select_related("connection", "device", "person")
     return {
         "channel_labels": channels.list_labels(person),
         "phone_channel_labels": [str(channel.label) for channel in channels.list_phone_channels(person)],

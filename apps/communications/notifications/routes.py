@@ -17,7 +17,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
 from apps.communications.chat.role_mentions import resolve_mentions
-from apps.communications.models import Notice, Route, RouteTiming, Update
+from apps.communications.models import Notification, Route, RouteTiming, Update
 from apps.communications.notifications.scoped_channels import find_connection
 from apps.communications.outbox.formats import get_call_builder, is_email_provider
 from apps.communications.outbox.outbox import enqueue
@@ -85,12 +85,12 @@ def _should_send_now(route: Route, update: Update) -> bool:
     """Apply the route's timing. A route that received an earlier update always receives the resolution."""
     if update.phase == IncidentState.RESOLVED:
         return (
-            Notice.objects.filter(route=route, incident=update.incident_id).exists()
-            or route.moment == RouteTiming.AT_ONCE
+            Notification.objects.filter(route=route, incident=update.incident_id).exists()
+            or route.timing == RouteTiming.AT_ONCE
         )
-    if route.moment == RouteTiming.ASSESSED:
+    if route.timing == RouteTiming.ASSESSED:
         return update.phase not in UNASSESSED_STATES
-    return route.moment == RouteTiming.AT_ONCE
+    return route.timing == RouteTiming.AT_ONCE
 
 
 def send_to_newly_due_routes(incident: Incident) -> int:
@@ -105,11 +105,11 @@ def send_to_newly_due_routes(incident: Incident) -> int:
     due_routes = [
         route
         for route in list_eligible_routes(incident, latest_update.audience)
-        if (route.moment == RouteTiming.ASSESSED and is_assessed)
-        or (route.moment == RouteTiming.AT_ONCE and route.client_id)
+        if (route.timing == RouteTiming.ASSESSED and is_assessed)
+        or (route.timing == RouteTiming.AT_ONCE and route.client_id)
     ]
     notified_route_ids = set(
-        Notice.objects.filter(incident=incident, route__in=due_routes).values_list("route_id", flat=True)
+        Notification.objects.filter(incident=incident, route__in=due_routes).values_list("route_id", flat=True)
     )
     return sum(_queue_for_route(route, latest_update) for route in due_routes if route.pk not in notified_route_ids)
 
@@ -140,7 +140,7 @@ def _queue_for_channel(update: Update) -> int:
     if chat is None or update.audience != Visibility.INTERNAL:
         return 0
     is_default_channel = str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
-    if is_default_channel and Notice.objects.filter(update=update, connection=chat).exists():
+    if is_default_channel and Notification.objects.filter(update=update, connection=chat).exists():
         return 0
     channel_override = {} if is_default_channel else {"channel": update.channel}
     return enqueue(
@@ -223,7 +223,7 @@ def create_route(
                 organisation=organisation,
                 name=clean_text(name, "name", limit=120),
                 audience=audience,
-                moment=moment,
+                timing=moment,
                 connection=connection,
                 recipients=emails,
                 only_visible=only_visible,

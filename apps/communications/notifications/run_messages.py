@@ -26,7 +26,7 @@ def format_stopped_message(run: Rollback, stop_event: Event) -> str:
     step = next(candidate for candidate in steps if candidate.position == stop_event.details["position"])
     is_manual = step.kind == "human"
     step_line = f"Step {step.position} of {len(steps)}{' (manual)' if is_manual else ''}: {step.name}"
-    lines = [f"Action needed: {run.question.title}", *_describe_visitor_impact(run, steps), step_line]
+    lines = [f"Action needed: {run.approval_request.title}", *_describe_visitor_impact(run, steps), step_line]
     if not is_manual:
         lines.append(str(stop_event.details["reason"]))
     return "\n".join([*lines, f"Choose an action: {_build_run_url('rollbacks:decision', run, step.position)}"])
@@ -44,7 +44,7 @@ def _describe_visitor_impact(run: Rollback, steps: Sequence[Step]) -> list[str]:
 
 def format_started_message(run: Rollback) -> str:
     """Format the start message: the run's title, then the playbook's own text if it has one."""
-    lines = [f"Started: {run.question.title}", f"{run.incident.severity} {run.incident.title}"]
+    lines = [f"Started: {run.approval_request.title}", f"{run.incident.severity} {run.incident.title}"]
     playbook_text = next(
         (
             template.text
@@ -61,11 +61,15 @@ def format_started_message(run: Rollback) -> str:
 def format_ended_message(run: Rollback) -> str:
     """Format the message with a run's outcome and its consequences."""
     if run.state == RollbackState.FAILED:
-        lines = [f"Failed: {run.question.title}", f"{run.incident.severity} {run.incident.title}", run.reason]
+        lines = [f"Failed: {run.approval_request.title}", f"{run.incident.severity} {run.incident.title}", run.reason]
         live = run.environment.live
         lines += [f"Live release: {live}." if live else "", _describe_health(run), "Next steps:"]
     else:
-        lines = [f"Completed: {run.question.title}", "All required steps and checks passed.", _describe_health(run)]
+        lines = [
+            f"Completed: {run.approval_request.title}",
+            "All required steps and checks passed.",
+            _describe_health(run),
+        ]
         if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
             lines.append(f"Releases are blocked: production stays on {run.target.version} until someone rolls forward.")
     return "\n".join([*filter(None, lines), settings.BASE_URL + run.incident.get_absolute_url()])

@@ -15,7 +15,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels
 from apps.communications.notifications.personal_messages import notify_people as notify_individually
@@ -26,7 +26,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
 
 MAX_AGE = timedelta(minutes=10)  # older runs are not announced
-RELATED_FIELDS = ("question", "incident__commander", "target", "environment__live", "requester")
+RELATED_FIELDS = ("approval_request", "incident__commander", "target", "environment__live", "requester")
 HANDLED_RUN_IDS: dict[str, set[UUID]] = {}  # per-process cache of recent runs already handled, by phase
 
 
@@ -60,7 +60,7 @@ def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback]
         environment_id: list_connections("chat", incident, incident.organisation_id)
         for environment_id, incident in incident_by_environment.items()
     }
-    existing_notices = Notice.objects.filter(
+    existing_notices = Notification.objects.filter(
         organisation__in={run.organisation_id for run in runs}, reason__in=reasons.values()
     )
     sent_keys = set(existing_notices.values_list("reason", "connection"))

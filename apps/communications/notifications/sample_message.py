@@ -33,7 +33,14 @@ def send_test_notification(person: Person) -> str:
     )
     for chat, accounts in channels.chats:
         if account := accounts.get(person.pk):
-            enqueue(chat, f"{SUBJECT}. {TEXT}", reason=reason, channel=account, person=person, way=PersonalChannel.CHAT)
+            enqueue(
+                chat,
+                f"{SUBJECT}. {TEXT}",
+                reason=reason,
+                channel=account,
+                person=person,
+                delivery_channel=PersonalChannel.CHAT,
+            )
     return join_names(
         [*channels.list_labels(person), *(str(channel.label) for channel in channels.list_phone_channels(person))],
         "and",

@@ -11,7 +11,7 @@ from apps.communications.chat import (
 )
 from apps.communications.chat.buttons import build_reply
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
-from apps.communications.models import TELEPHONY_CHANNELS, LiveMessageKind, LivingNotice, Notice, Update
+from apps.communications.models import TELEPHONY_CHANNELS, LiveMessage, LiveMessageKind, Notification, Update
 from apps.communications.outbox.formats import (
     MessageContent,
     build_phone_call,
@@ -52,7 +52,7 @@ class SendMethod:
     find_existing: Callable[[AttemptContext], Observation] | None = None
 
 
-def get_send_method(notice: Notice) -> SendMethod:
+def get_send_method(notice: Notification) -> SendMethod:
     """Return the send method for a notice. Raises if the connection's credentials cannot be decrypted."""
     if notice.connection is None:
         return _get_builtin_method(notice)
@@ -63,7 +63,7 @@ def get_send_method(notice: Notice) -> SendMethod:
         provider = registry.get_provider(notice.connection.provider)
     except registry.UnknownProviderError:
         return _build_rejecting_method(f"{notice.connection.name} does not support notifications.")
-    if notice.way in TELEPHONY_CHANNELS:
+    if notice.delivery_channel in TELEPHONY_CHANNELS:
         return _get_phone_method(provider, notice)
     build_call = get_call_builder(provider) or get_issue_call_builder(provider)
     if build_call is None:
@@ -89,9 +89,9 @@ def get_send_method(notice: Notice) -> SendMethod:
     )
 
 
-def _get_phone_method(provider: Provider, notice: Notice) -> SendMethod:
+def _get_phone_method(provider: Provider, notice: Notification) -> SendMethod:
     """Return the method for an SMS or call, unless it is no longer needed. Prefers a duplicate to a miss."""
-    approval_request, person = notice.question, notice.person
+    approval_request, person = notice.approval_request, notice.person
     if approval_request is not None and (
         approval_request.state != "open" or approval_request.votes.filter(person=person).exists()
     ):
@@ -103,16 +103,18 @@ def _get_phone_method(provider: Provider, notice: Notice) -> SendMethod:
     config = credentials.load_config(notice.required_connection)
     callback_url = webhooks.get_webhook_url(notice.required_connection)
     content = MessageContent(notice.text, notice.subject, recipients=tuple(notice.recipients))
-    call = build_phone_call(notice.way, content, callback_url if callback_url.startswith("https://") else "")
+    call = build_phone_call(
+        notice.delivery_channel, content, callback_url if callback_url.startswith("https://") else ""
+    )
     return SendMethod(lambda attempt: provider.apply(config, call, attempt))
 
 
-def _get_builtin_method(notice: Notice) -> SendMethod:
+def _get_builtin_method(notice: Notification) -> SendMethod:
     """Return the method for a notice without a connection: portal email or Web Push.
 
     Mailboxes and devices deduplicate retries by message id.
     """
-    if notice.question is not None and notice.question.state != "open":
+    if notice.approval_request is not None and notice.approval_request.state != "open":
         return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
     device = notice.device
     if device is None:
@@ -126,7 +128,7 @@ def _build_rejecting_method(reason: str) -> SendMethod:
     return SendMethod(lambda attempt: Outcome(OutcomeKind.REJECTED, reason))
 
 
-def _build_content(notice: Notice, get_thread: Callable[[Notice, Incident], str]) -> MessageContent:
+def _build_content(notice: Notification, get_thread: Callable[[Notification, Incident], str]) -> MessageContent:
     """Build the message content. `get_thread` returns the external reference that an update is attached to."""
     if notice.reason.startswith(CORRECTION_PREFIX) and notice.incident:
         thread = get_thread(notice, notice.incident)
@@ -135,7 +137,10 @@ def _build_content(notice: Notice, get_thread: Callable[[Notice, Incident], str]
         )
     if notice.update_id is None:
         return MessageContent(
-            notice.text, notice.subject, recipients=tuple(notice.recipients), unsubscribe_urls=tuple(notice.leaving)
+            notice.text,
+            notice.subject,
+            recipients=tuple(notice.recipients),
+            unsubscribe_urls=tuple(notice.unsubscribe_urls),
         )
     update = Update.objects.select_related("incident").get(pk=notice.update_id)
     incident = update.incident
@@ -146,7 +151,7 @@ def _build_content(notice: Notice, get_thread: Callable[[Notice, Incident], str]
         phase=update.phase,
         thread=get_thread(notice, incident),
         recipients=tuple(notice.recipients),
-        unsubscribe_urls=tuple(notice.leaving),
+        unsubscribe_urls=tuple(notice.unsubscribe_urls),
         audience=notice.route.audience if notice.route else update.audience,
         details={
             "id": str(notice.pk),
@@ -159,22 +164,22 @@ def _build_content(notice: Notice, get_thread: Callable[[Notice, Incident], str]
     )
 
 
-def _get_first_message_reference(notice: Notice, incident: Incident) -> str:
+def _get_first_message_reference(notice: Notification, incident: Incident) -> str:
     """Return the reference of the status page entry that the notice targets, else of the incident's first message."""
     if notice.channel and notice.route_id is None:
         return notice.channel
-    update_notices = Notice.objects.filter(connection=notice.connection, incident=incident, update__isnull=False)
+    update_notices = Notification.objects.filter(connection=notice.connection, incident=incident, update__isnull=False)
     update_notices = update_notices.exclude(external_reference="").order_by("created_at")
     return update_notices.values_list("external_reference", flat=True).first() or ""
 
 
-def _get_external_incident_reference(notice: Notice, incident: Incident) -> str:
+def _get_external_incident_reference(notice: Notification, incident: Incident) -> str:
     """Return the reference of the linked incident in the paging system, or an empty string."""
     reference = pagerduty_incidents.get_reference(incident, notice.required_connection)
     return reference or pagerduty_incidents.fetch_triggered_incident(incident, notice.required_connection)
 
 
-def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notice: Notice) -> SendMethod:
+def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notice: Notification) -> SendMethod:
     """Return the method for a chat: an ephemeral message to one user, or a post in the incident's thread."""
     if notice.recipients:
         ephemeral = replace(build_reply(notice.text), channel=notice.channel)
@@ -194,9 +199,9 @@ def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, noti
     return SendMethod(send, lambda attempt: chat_provider.find_message(config, message, attempt))
 
 
-def _build_chat_message(notice: Notice) -> Message:
+def _build_chat_message(notice: Notification) -> Message:
     """Build the chat message. Messages about an incident are posted as replies in its thread."""
-    live_kind = LivingNotice.objects.filter(notice=notice).values_list("shows", flat=True).first()
+    live_kind = LiveMessage.objects.filter(notification=notice).values_list("kind", flat=True).first()
     plain_message = Message(notice.text, mentions=tuple(notice.mentions))
     message = live_messages.build_card(notice, live_kind)[0] if live_kind else plain_message
     is_thread_root = live_kind == LiveMessageKind.INCIDENT and notice.update_id is None
@@ -204,10 +209,10 @@ def _build_chat_message(notice: Notice) -> Message:
     return replace(message, channel=notice.channel, thread=thread, broadcast=notice.update_id is None)
 
 
-def _get_thread_reference(notice: Notice) -> str:
+def _get_thread_reference(notice: Notification) -> str:
     """Return the reference of the incident's thread root in this channel, or an empty string."""
-    thread_roots = Notice.objects.filter(
+    thread_roots = Notification.objects.filter(
         connection=notice.connection, incident=notice.incident_id, channel=notice.channel
     )
-    thread_roots = thread_roots.filter(living__shows=LiveMessageKind.INCIDENT, update=None)
+    thread_roots = thread_roots.filter(live_message__kind=LiveMessageKind.INCIDENT, update=None)
     return thread_roots.values_list("external_reference", flat=True).first() or ""

@@ -15,9 +15,9 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
-from apps.communications.models import Notice, RouteTiming
+from apps.communications.models import Notification, RouteTiming
 from apps.communications.notifications.alert_paging import PAGING_ROLE
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
@@ -36,7 +36,7 @@ from apps.timeline.clock import database_now
 from apps.timeline.models import Event, Visibility
 
 FIRST_REMINDER_DELAY, REMINDER_INTERVAL = timedelta(minutes=5), timedelta(minutes=15)
-RELATED_FIELDS = ("question", "incident__commander", "incident__environment__live", "organisation", "plan")
+RELATED_FIELDS = ("approval_request", "incident__commander", "incident__environment__live", "organisation", "plan")
 NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
 NO_CHANNEL_MESSAGE = "No chat, email or paging connection is configured."
 
@@ -89,12 +89,12 @@ def _get_latest_event(run: Rollback, kinds: Sequence[str]) -> Event | None:
 def _has_pending_decision(run: Rollback, since: datetime) -> bool:
     """Return True if an approval request for one of the run's steps was opened after the run stopped."""
     step_ids = [str(pk) for pk in run.steps.values_list("pk", flat=True)]
-    open_requests = Question.objects.filter(
+    open_requests = ApprovalRequest.objects.filter(
         organisation_id=run.organisation_id,
         subject_kind="step",
         subject_id__in=step_ids,
         state="open",
-        asked_at__gte=since,
+        requested_at__gte=since,
     )
     return open_requests.exists()
 
@@ -102,7 +102,7 @@ def _has_pending_decision(run: Rollback, since: datetime) -> bool:
 def _list_recipients(run: Rollback) -> list[Person]:
     """Return the incident commander, the on-call engineers and everyone who may operate the run, deduplicated."""
     operators = Person.objects.filter(
-        organisation_id=run.organisation_id, active=True, holdings__role__slug__in=list_operator_roles(run)
+        organisation_id=run.organisation_id, active=True, role_assignments__role__slug__in=list_operator_roles(run)
     )
     on_call = [duty.person for duty in schedule.list_on_call(run.organisation_id)]
     leads = [run.incident.commander] if run.incident.commander else []
@@ -135,7 +135,7 @@ def _queue_notices(
         channel_names.append("phone call")
     for route in list_eligible_routes(run.incident, Visibility.INTERNAL):
         is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
-        if is_chat_or_email and route.moment == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
+        if is_chat_or_email and route.timing == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
             route_fields = {
                 **notice_fields,
                 "reason": f"{round_key}:{route.pk}",
@@ -168,7 +168,7 @@ def _record_notification(
         by=SYSTEM,
         incident=run.incident_id,
         key=round_key,
-        title=run.question.title,
+        title=run.approval_request.title,
         people=join_names([person.name for person in recipients], "and"),
         ways=join_names(list(channel_names), "and"),
     )
@@ -182,7 +182,7 @@ def _record_notification_failure(run: Rollback, round_key: str, recipients: Sequ
         by=SYSTEM,
         incident=run.incident_id,
         key=round_key,
-        title=run.question.title,
+        title=run.approval_request.title,
         because=f"{reason}{call_advice}",
     )
 
@@ -192,7 +192,7 @@ def _report_if_undelivered(run: Rollback, last_event: Event) -> int:
     if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
         return 0
     notices = list(
-        Notice.objects.filter(organisation_id=run.organisation_id, reason__startswith=last_event.details["key"])
+        Notification.objects.filter(organisation_id=run.organisation_id, reason__startswith=last_event.details["key"])
     )
     failing = [
         notice

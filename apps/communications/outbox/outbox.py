@@ -12,7 +12,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.models import LiveMessageKind, LivingNotice, Loudness, Notice
+from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification
 from apps.communications.outbox.formats import get_chat_provider
 from apps.deployments.validation import INVISIBLE_CHARS
 from apps.incidents.models import Incident
@@ -31,29 +31,31 @@ STRIP_INVISIBLE_CHARS = {ord(char): "\n" if char in "\u2028\u2029" else None for
 
 
 def enqueue(
-    connection: Connection, text: str, *, reason: str, subject: str = "", shows: str = "", **fields: Any
+    connection: Connection, text: str, *, reason: str, subject: str = "", live_kind: str = "", **fields: Any
 ) -> int:
     """Queue a message, once per `reason` and connection. Return 1 if it is new, otherwise 0.
 
-    `fields` are Notice fields: the related incident, approval request, route or update; email recipients; and for chats
-    a `channel` override, the sole viewer (`recipients`) and `mentions`. With `shows`, the message is edited in place as
-    its subject changes, if the channel supports that.
+    `fields` are Notification fields: the related incident, approval request, route or update; email recipients; and for
+    chats a `channel` override, the sole viewer (`recipients`) and `mentions`. With `live_kind`, the message is edited
+    in place as its subject changes, if the channel supports that.
 
     In a chat, this also queues the incident's thread root if needed. The subject is collapsed to one line to prevent
     header injection.
     """
     incident, has_own_channel = fields.get("incident"), "channel" in fields
-    if Notice.objects.filter(organisation_id=connection.organisation_id, reason=reason, connection=connection).exists():
+    if Notification.objects.filter(
+        organisation_id=connection.organisation_id, reason=reason, connection=connection
+    ).exists():
         return 0
     with transaction.atomic():
         if (
             incident is not None
             and not has_own_channel
-            and shows != LiveMessageKind.INCIDENT
+            and live_kind != LiveMessageKind.INCIDENT
             and get_chat_provider(connection)
         ):
             enqueue_thread_root(connection, incident)
-        notice, created = Notice.objects.get_or_create(
+        notice, created = Notification.objects.get_or_create(
             organisation_id=connection.organisation_id,
             reason=reason,
             connection=connection,
@@ -65,9 +67,12 @@ def enqueue(
                 "next_attempt_at": database_now(),
             },
         )
-        if created and shows and get_chat_provider(connection):
-            LivingNotice.objects.create(
-                organisation_id=connection.organisation_id, notice=notice, shows=shows, look_at=database_now()
+        if created and live_kind and get_chat_provider(connection):
+            LiveMessage.objects.create(
+                organisation_id=connection.organisation_id,
+                notification=notice,
+                kind=live_kind,
+                next_check_at=database_now(),
             )
     return int(created)
 
@@ -81,10 +86,10 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = list(get_channel_mentions(incident.severity, incident.organisation_id))
     created = enqueue(
-        connection, text, reason=reason, shows=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
+        connection, text, reason=reason, live_kind=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
     )
     if not created:
-        waiting_roots = Notice.objects.filter(connection=connection, reason=reason, state="waiting")
+        waiting_roots = Notification.objects.filter(connection=connection, reason=reason, state="waiting")
         waiting_roots.update(next_attempt_at=database_now())
     return created
 
@@ -92,38 +97,40 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
 @transaction.atomic
 def set_mention_policy(
     organisation: Organisation, *, by: Principal, everybody: Iterable[str], present: Iterable[str]
-) -> Loudness:
+) -> MentionPolicy:
     """Set the severities that mention all channel members, and those that mention only active members.
 
     Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
     severity_lists = {
-        name: sorted({parse_severity(organisation.pk, severity) for severity in severities})
-        for name, severities in (("everybody", everybody), ("present", present))
+        field_name: sorted({parse_severity(organisation.pk, severity) for severity in severities})
+        for field_name, severities in (("channel_severities", everybody), ("here_severities", present))
     }
-    policy, _ = Loudness.objects.update_or_create(organisation=organisation, defaults=severity_lists)
+    policy, _ = MentionPolicy.objects.update_or_create(organisation=organisation, defaults=severity_lists)
     record_event(
         events.CHANNEL_MENTIONS_CHANGED,
         policy,
         by=by,
-        everybody=_format_severities(policy.everybody),
-        present=_format_severities(policy.present),
+        everybody=_format_severities(policy.channel_severities),
+        present=_format_severities(policy.here_severities),
     )
     return policy
 
 
-def get_mention_policy(organisation_id: Any) -> Loudness:
+def get_mention_policy(organisation_id: Any) -> MentionPolicy:
     """Return the organisation's channel mention policy, or an unsaved default that mentions no one."""
-    return Loudness.objects.filter(organisation_id=organisation_id).first() or Loudness(organisation_id=organisation_id)
+    return MentionPolicy.objects.filter(organisation_id=organisation_id).first() or MentionPolicy(
+        organisation_id=organisation_id
+    )
 
 
 def get_channel_mentions(severity: str, organisation_id: Any) -> tuple[str, ...]:
     """Return the channel-wide mention for this severity: all members, active members or none."""
     policy = get_mention_policy(organisation_id)
-    if severity in policy.everybody:
+    if severity in policy.channel_severities:
         return (MENTION_CHANNEL,)
-    return (MENTION_HERE,) if severity in policy.present else ()
+    return (MENTION_HERE,) if severity in policy.here_severities else ()
 
 
 def _format_severities(severities: Sequence[str]) -> str:

@@ -42,7 +42,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
     Person.objects.select_for_update(no_key=True).get(pk=person.pk)
     same_endpoint = Device.objects.filter(organisation_id=person.organisation_id, endpoint=endpoint, ended_at=None)
     same_endpoint.exclude(person=person).update(
-        ended_at=database_now(), ended_because="Another user registered this browser."
+        ended_at=database_now(), end_reason="Another user registered this browser."
     )
     if existing := same_endpoint.first():
         existing.public_key, existing.secret = public_key, secret
@@ -69,8 +69,8 @@ def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None
     """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
     if device.ended_at is None:
-        device.ended_at, device.ended_because = database_now(), reason[:200]
-        device.save(update_fields=["ended_at", "ended_because"])
+        device.ended_at, device.end_reason = database_now(), reason[:200]
+        device.save(update_fields=["ended_at", "end_reason"])
         reason_suffix = f": {reason}" if reason else "."
         record_event(
             events.DEVICE_REMOVED, device, by=by, device=device.name, name=device.person.name, because=reason_suffix

@@ -11,7 +11,7 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.communications.models import Device, Notice, PersonalChannel
+from apps.communications.models import Device, Notification, PersonalChannel
 from apps.communications.outbox.outbox import STRIP_INVISIBLE_CHARS, enqueue
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
@@ -44,9 +44,9 @@ def enqueue_for_person(
     notice_fields: dict[str, Any] = {
         "id": notice_id,
         "person": person,
-        "way": channel,
-        "rings": rings,
-        "leads_to": leads_to[:300],
+        "delivery_channel": channel,
+        "urgent": rings,
+        "link_url": leads_to[:300],
         **extra_fields,
     }
     if channel is not PersonalChannel.PHONE:
@@ -56,11 +56,11 @@ def enqueue_for_person(
         dedupe_key = f"{reason}:{person.pk}" + (f":{channel}" if number else "")
         return enqueue(connection, text, reason=dedupe_key, subject=subject, **notice_fields)
     with transaction.atomic():
-        _, created = Notice.objects.get_or_create(
+        _, created = Notification.objects.get_or_create(
             organisation_id=person.organisation_id,
             reason=reason,
             person=person,
-            way=channel,
+            delivery_channel=channel,
             device=device,
             connection=None,
             defaults={
@@ -73,21 +73,21 @@ def enqueue_for_person(
     return int(created)
 
 
-def get_tracking_url(notice: Notice) -> str:
+def get_tracking_url(notice: Notification) -> str:
     """Return the absolute URL that marks the notice as opened and redirects to its subject."""
     return settings.BASE_URL + reverse("communications:message", args=[notice.pk])
 
 
-def get_receipt_path(notice: Notice) -> str:
+def get_receipt_path(notice: Notification) -> str:
     """Return the signed path to which a device reports that it displayed the notice."""
     return reverse("communications:create_receipt", args=[RECEIPT_SIGNER.sign(notice.pk.hex)])
 
 
-def mark_opened(notice: Notice, *, by: Person) -> str:
+def mark_opened(notice: Notification, *, by: Person) -> str:
     """Record the first time that the recipient opens the notice. Return the redirect target for any visitor."""
     if notice.person_id == by.pk:
-        Notice.objects.filter(pk=notice.pk, opened_at=None).update(opened_at=database_now())
-    return notice.leads_to or "/"
+        Notification.objects.filter(pk=notice.pk, opened_at=None).update(opened_at=database_now())
+    return notice.link_url or "/"
 
 
 def mark_shown(token: str) -> None:
@@ -96,4 +96,4 @@ def mark_shown(token: str) -> None:
         notice_id = UUID(RECEIPT_SIGNER.unsign(token))
     except (BadSignature, ValueError):
         raise NotFoundError("Notification not found.") from None
-    Notice.objects.filter(pk=notice_id, shown_at=None).update(shown_at=database_now())
+    Notification.objects.filter(pk=notice_id, shown_at=None).update(shown_at=database_now())

@@ -10,13 +10,13 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.mail import EmailMessage
 
-from apps.communications.models import Notice
+from apps.communications.models import Notification
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 SMTP_AUTH_ERROR_CODES = frozenset({530, 534, 535, 538})  # retryable: an operator can fix the configuration
 
 
-def send_email(notice: Notice, attempt: AttemptContext) -> Outcome:
+def send_email(notice: Notification, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. Retries reuse the Message-ID, so mailboxes can deduplicate them."""
     assert notice.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"

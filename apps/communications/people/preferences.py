@@ -34,9 +34,9 @@ def update_preferences(
             "Quiet hours must start and end at different times. Nothing was changed.", field="quiet_until"
         )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
-    person.ways_off = sorted(set(PersonalChannel.values) - set(channels))
+    person.disabled_channels = sorted(set(PersonalChannel.values) - set(channels))
     person.quiet_from, person.quiet_until = quiet_from, quiet_until
-    person.save(update_fields=["ways_off", "quiet_from", "quiet_until"])
+    person.save(update_fields=["disabled_channels", "quiet_from", "quiet_until"])
     return person
 
 

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from django.conf import settings
 
-from apps.communications.models import Device, Notice
+from apps.communications.models import Device, Notification
 from apps.communications.people import devices, web_push
 from apps.communications.people.messages import get_receipt_path, get_tracking_url
 from apps.communications.people.preferences import is_in_quiet_hours
@@ -22,13 +22,13 @@ DEVICE_GONE_MESSAGE = "The push subscription for {device} is no longer valid. Re
 RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
 
-def send_push(notice: Notice, device: Device, attempt: AttemptContext) -> Outcome:
+def send_push(notice: Notification, device: Device, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. A retry replaces the earlier notification on the device.
 
     Deactivates the device if the push service reports that its subscription is gone.
     """
     host = urlsplit(device.endpoint).hostname or ""
-    is_silent = not notice.rings and notice.person is not None and is_in_quiet_hours(notice.person)
+    is_silent = not notice.urgent and notice.person is not None and is_in_quiet_hours(notice.person)
     headers = {
         "Content-Type": "application/octet-stream",
         "Content-Encoding": "aes128gcm",
@@ -37,7 +37,7 @@ def send_push(notice: Notice, device: Device, attempt: AttemptContext) -> Outcom
         ),
         "TTL": str(TTL_SECONDS),
         "Urgency": "normal" if is_silent else "high",
-        "Topic": (notice.question_id or notice.pk).hex,  # replaces an undelivered message
+        "Topic": (notice.approval_request_id or notice.pk).hex,  # replaces an undelivered message
     }
     body = web_push.encrypt(_build_payload(notice, is_silent), device.public_key, device.secret)
     request = http_client.Request(
@@ -71,14 +71,14 @@ def _handle_response(response: http_client.Response, device: Device) -> Outcome:
     )
 
 
-def _build_payload(notice: Notice, is_silent: bool) -> bytes:
+def _build_payload(notice: Notification, is_silent: bool) -> bytes:
     """Build the JSON payload for the service worker, including the path for its display receipt."""
     payload = {
         "title": notice.subject or notice.text.partition("\n")[0],
         "body": notice.text[:MAX_BODY_LENGTH],
         "url": get_tracking_url(notice),
         "receipt": get_receipt_path(notice),
-        "tag": str(notice.question_id or notice.pk),
+        "tag": str(notice.approval_request_id or notice.pk),
         "silent": is_silent,
     }
     return json.dumps(payload, ensure_ascii=False).encode()

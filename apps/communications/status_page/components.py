@@ -49,7 +49,7 @@ def list_component_statuses(
         for incident in get_unannounced_incidents([component.environment_id for component in components])
     }
     health_by_environment = get_health_by_environment([component.environment for component in components], now)
-    maintenance_ids = {part.component_id for maintenance in active_maintenance for part in maintenance.parts.all()}
+    maintenance_ids = {part.component_id for maintenance in active_maintenance for part in maintenance.components.all()}
     statuses = []
     for component in components:
         incidents = [incident for incident in public_incidents if incident.environment_id == component.environment_id]

@@ -31,7 +31,7 @@ from apps.communications.status_page.components import (
 )
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
-from apps.incidents.models import Affected, Incident
+from apps.incidents.models import Incident, IncidentImpact
 from apps.incidents.plain_text import clean_text
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
@@ -56,7 +56,7 @@ class PublicIncident:
     @property
     def affected_components(self) -> list[str]:
         """Names of the affected service components; empty until there is a public update."""
-        return [affected.part.name for affected in self.incident.marked] if self.updates else []  # type: ignore[attr-defined]
+        return [affected.component.name for affected in self.incident.marked] if self.updates else []  # type: ignore[attr-defined]
 
     @property
     def title(self) -> str:
@@ -117,7 +117,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
     maintenance = get_calendar(page.organisation_id, now, since=now - HISTORY_PERIOD)
     return PublicPage(
         organisation=page.organisation,
-        intro=page.words,
+        intro=page.intro,
         components=list_component_statuses(
             components, [entry.incident for entry in incidents], maintenance.in_progress, now
         ),
@@ -139,7 +139,11 @@ def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], no
     incidents = incidents.prefetch_related(
         Prefetch("updates", public_updates.order_by("-created_at"), to_attr="public_updates")
     )
-    affected = Affected.objects.filter(client=None).select_related("part").order_by("part__position", "part__name")
+    affected = (
+        IncidentImpact.objects.filter(client=None)
+        .select_related("component")
+        .order_by("component__position", "component__name")
+    )
     incidents = incidents.prefetch_related(Prefetch("affected", affected, to_attr="marked"))
     return list(incidents.order_by("-started_at")[:MAX_INCIDENTS])
 
@@ -176,7 +180,7 @@ def configure(
     names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open
-    page.open, page.words, page.mail = open, intro, mail
+    page.open, page.intro, page.mail = open, intro, mail
     page.save()
     # Remove only the components that this user can see; the others were not in their form.
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
@@ -217,7 +221,7 @@ def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str,
         "text": maintenance.text,
         "starts_at": format_timestamp(maintenance.starts_at),
         "ends_at": format_timestamp(maintenance.ends_at),
-        "parts": [part.component.name for part in maintenance.parts.all()],
+        "parts": [part.component.name for part in maintenance.components.all()],
         "url": f"{page_url}#maintenance-{maintenance.pk}",
     }
 

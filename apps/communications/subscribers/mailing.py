@@ -16,7 +16,16 @@ from django.urls import reverse
 
 from apps.accounts.visibility import can_see
 from apps.communications import events
-from apps.communications.models import ChosenPart, Component, Heard, Link, Notice, StatusPage, Subscription, Update
+from apps.communications.models import (
+    Component,
+    Link,
+    Notification,
+    NotifiedIncident,
+    StatusPage,
+    SubscribedComponent,
+    Subscription,
+    Update,
+)
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.status_page import shared_links
 from apps.communications.subscribers import email_texts, subscriptions
@@ -64,21 +73,21 @@ def email_subscribers(update: Update) -> int:
                 incident=locked_update.incident,
                 update=locked_update,
                 subject=subject,
-                recipients=[subscription.address for subscription in batch],
-                leaving=[get_subscription_url(subscription) for subscription in batch],
+                recipients=[subscription.email for subscription in batch],
+                unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
                 subscribers=len(batch),
             )
     if recipients:
         count_text = "1 subscriber" if len(recipients) == 1 else f"{len(recipients)} subscribers"
         receipts = [
-            Heard(
+            NotifiedIncident(
                 organisation_id=locked_update.organisation_id,
                 subscription=subscription,
                 incident=locked_update.incident,
             )
             for subscription in recipients
         ]
-        Heard.objects.bulk_create(receipts, ignore_conflicts=True)
+        NotifiedIncident.objects.bulk_create(receipts, ignore_conflicts=True)
         record_event(
             events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
         )
@@ -105,14 +114,14 @@ def _get_recipients(update: Update) -> QuerySet[Subscription]:
     if update.audience == Visibility.PUBLIC:
         condition |= _build_page_subscriber_filter(update)
     if update.phase == IncidentState.RESOLVED:
-        was_notified = Exists(Heard.objects.filter(subscription=OuterRef("pk"), incident=update.incident))
+        was_notified = Exists(NotifiedIncident.objects.filter(subscription=OuterRef("pk"), incident=update.incident))
         link_not_revoked = Q(link__revoked_at=None, link__audience__in=link_audiences)
         condition |= was_notified & (
             link_not_revoked | Q(link=None) if update.audience == Visibility.PUBLIC else link_not_revoked
         )
     queryset = Subscription.objects.filter(organisation_id=update.organisation_id, paused_at=None)
     queryset = queryset.filter(condition, confirmed_at__isnull=False).select_related("link", "person")
-    return queryset.order_by("address", F("incident").desc(nulls_last=True)).distinct("address")
+    return queryset.order_by("email", F("incident").desc(nulls_last=True)).distinct("email")
 
 
 def _build_page_subscriber_filter(update: Update) -> Q:
@@ -123,7 +132,7 @@ def _build_page_subscriber_filter(update: Update) -> Q:
         or not components.exists()
     ):
         return Q(pk__in=[])
-    selections = ChosenPart.objects.filter(subscription=OuterRef("pk"))
+    selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
     follows_component = ~Exists(selections) | Exists(selections.filter(component__in=components))
     return Q(link=None, person=None) & (Q(incident=update.incident) | Q(incident=None) & follows_component)
 
@@ -143,17 +152,19 @@ def _get_status_url(update: Update, subscription: Subscription) -> str:
     return f"{settings.BASE_URL}{reverse('communications:public', args=[slug])}#incident-{update.incident_id}"
 
 
-def drop_accepted_recipients(notice: Notice, outcome: Outcome) -> None:
+def drop_accepted_recipients(notice: Notification, outcome: Outcome) -> None:
     """Remove the recipients that the server has already accepted, so that a retry goes only to the rest."""
     accepted = set(outcome.evidence.get("taken") or ())
     if outcome.kind is OutcomeKind.SUCCEEDED or not accepted:
         return
     remaining_indexes = [index for index, email in enumerate(notice.recipients) if email not in accepted]
-    notice.leaving = [notice.leaving[index] for index in remaining_indexes] if notice.leaving else []
+    notice.unsubscribe_urls = (
+        [notice.unsubscribe_urls[index] for index in remaining_indexes] if notice.unsubscribe_urls else []
+    )
     notice.recipients = [notice.recipients[index] for index in remaining_indexes]
 
 
-def finalize_notice(notice: Notice, outcome: Outcome) -> bool:
+def finalize_notice(notice: Notification, outcome: Outcome) -> bool:
     """Clear the email addresses from a finished notice. Return True if its outcome should be logged.
 
     A batch that was rejected outright is requeued in two halves, so that one bad address does not block the rest. Only
@@ -163,7 +174,7 @@ def finalize_notice(notice: Notice, outcome: Outcome) -> bool:
     if outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES and notice.subscribers > 1:
         _split_batch(notice)
     elif outcome.kind is not OutcomeKind.SUCCEEDED and notice.update_id:
-        failed_batches = Notice.objects.filter(update=notice.update_id, subscribers__gt=0, state="given_up")
+        failed_batches = Notification.objects.filter(update=notice.update_id, subscribers__gt=0, state="given_up")
         should_log = not failed_batches.exclude(pk=notice.pk).exists()
     if notice.subscribers and (unknown_emails := outcome.evidence.get("gone")):
         subscriptions.pause(
@@ -171,13 +182,13 @@ def finalize_notice(notice: Notice, outcome: Outcome) -> bool:
         )
     for email in notice.recipients:
         notice.last_error = notice.last_error.replace(email, "[redacted]")
-    notice.recipients, notice.leaving = [], []
+    notice.recipients, notice.unsubscribe_urls = [], []
     return should_log
 
 
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
     """Count an incident's subscriber emails by state: delivered, pending or failed."""
-    states = Notice.objects.filter(incident=incident_id, subscribers__gt=0).order_by("state").values_list("state")
+    states = Notification.objects.filter(incident=incident_id, subscribers__gt=0).order_by("state").values_list("state")
     counts = dict(states.annotate(mails=Sum("subscribers")))
     pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)
     return {**counts, "on_its_way": pending_count} if counts or pending_count else {}
@@ -192,7 +203,7 @@ def handle_webhook(sender: Any, *, connection: Connection, event: str, payload: 
         )
 
 
-def _split_batch(notice: Notice) -> None:
+def _split_batch(notice: Notification) -> None:
     """Requeue the notice as two half-size batches and reset its own subscriber count."""
     middle = len(notice.recipients) // 2
     for suffix, half in (("a", slice(None, middle)), ("b", slice(middle, None))):
@@ -205,7 +216,7 @@ def _split_batch(notice: Notice) -> None:
             update=notice.update,
             subject=notice.subject,
             recipients=batch,
-            leaving=notice.leaving[half],
+            unsubscribe_urls=notice.unsubscribe_urls[half],
             subscribers=len(batch),
         )
     notice.subscribers = 0

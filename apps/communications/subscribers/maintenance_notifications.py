@@ -10,7 +10,7 @@ from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.urls import reverse
 
 from apps.communications.maintenance.calendar import format_announcement
-from apps.communications.models import ChosenPart, Maintenance, Route, RouteTiming, StatusPage, Subscription
+from apps.communications.models import Maintenance, Route, RouteTiming, StatusPage, SubscribedComponent, Subscription
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.subscribers import subscriptions
@@ -20,7 +20,7 @@ from apps.communications.subscribers.mailing import BATCH_SIZE, REASON_PREFIX
 
 def notify_of_maintenance() -> int:
     """Queue notices for each maintenance whose latest revision has not been sent. Return the number queued."""
-    unannounced = Maintenance.objects.exclude(told_revision=F("revision"))
+    unannounced = Maintenance.objects.exclude(notified_revision=F("revision"))
     return sum(_notify_of_revision(maintenance_id) for maintenance_id in unannounced.values_list("pk", flat=True))
 
 
@@ -28,10 +28,10 @@ def notify_of_maintenance() -> int:
 def _notify_of_revision(maintenance_id: Any) -> int:
     """Mark the latest revision as sent and, if the status page is public, queue its notifications."""
     unlocked = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
-    maintenance = unlocked.exclude(told_revision=F("revision")).filter(pk=maintenance_id).first()
+    maintenance = unlocked.exclude(notified_revision=F("revision")).filter(pk=maintenance_id).first()
     if maintenance is None:
         return 0
-    Maintenance.objects.filter(pk=maintenance.pk).update(told_revision=maintenance.revision)
+    Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
     if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
         return 0
     subject, text = _build_message(maintenance)
@@ -67,8 +67,8 @@ def _email_subscribers(maintenance: Maintenance, subject: str, text: str) -> int
             text,
             reason=f"{REASON_PREFIX}{maintenance.pk}:{maintenance.revision}:{batch[0].pk}",
             subject=subject,
-            recipients=[subscription.address for subscription in batch],
-            leaving=[get_subscription_url(subscription) for subscription in batch],
+            recipients=[subscription.email for subscription in batch],
+            unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
             subscribers=len(batch),
         )
     return queued_count
@@ -76,20 +76,20 @@ def _email_subscribers(maintenance: Maintenance, subject: str, text: str) -> int
 
 def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
     """Return the status page subscriptions that follow at least one affected component."""
-    selections = ChosenPart.objects.filter(subscription=OuterRef("pk"))
-    affected_components = maintenance.parts.values("component")
+    selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
+    affected_components = maintenance.components.values("component")
     queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
     queryset = queryset.filter(
         ~Exists(selections) | Exists(selections.filter(component__in=affected_components)), confirmed_at__isnull=False
     )
-    return queryset.order_by("address")
+    return queryset.order_by("email")
 
 
 def _list_routes(maintenance: Maintenance) -> list[Route]:
     """Return the matching chat and email routes. Maintenance never opens an external incident or pages anyone."""
-    services = maintenance.parts.values("component__environment__service")
+    services = maintenance.components.values("component__environment__service")
     candidates = Route.objects.filter(
-        organisation_id=maintenance.organisation_id, retired_at=None, moment=RouteTiming.AT_ONCE
+        organisation_id=maintenance.organisation_id, retired_at=None, timing=RouteTiming.AT_ONCE
     )
     candidates = candidates.filter(Q(service=None) | Q(service__in=services), client=None).select_related("connection")
     return [

@@ -20,7 +20,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import RateLimitError
 from apps.communications import events
-from apps.communications.models import ChosenPart, Component, Link, StatusPage, Subscription
+from apps.communications.models import Component, Link, StatusPage, SubscribedComponent, Subscription
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.subscribers import email_texts
 from apps.communications.subscribers.email_texts import get_subscription_url, parse_subscription_token
@@ -72,12 +72,12 @@ def request_subscription(
     email, connection, now = _clean_email(email), get_email_connection(organisation), timezone.now()
     if connection is None:
         raise ApplicationError(f"Email subscriptions are not enabled for {organisation.name}. Nothing was changed.")
-    existing = Subscription.objects.filter(organisation=organisation, address=email, incident=incident)
-    if recent := existing.filter(asked_at__gt=now - RESEND_COOLDOWN).first():
+    existing = Subscription.objects.filter(organisation=organisation, email=email, incident=incident)
+    if recent := existing.filter(requested_at__gt=now - RESEND_COOLDOWN).first():
         return recent
     _enforce_rate_limits(organisation, email)
     subscription, _ = Subscription.objects.select_for_update().update_or_create(
-        organisation=organisation, address=email, incident=incident, defaults={"asked_at": now}
+        organisation=organisation, email=email, incident=incident, defaults={"requested_at": now}
     )
     if subscription.confirmed_at is None:
         subscription.link = link
@@ -103,10 +103,10 @@ def follow_incident(incident: Incident, *, by: Person) -> Subscription:
     now = timezone.now()
     subscription, _ = Subscription.objects.update_or_create(
         organisation_id=incident.organisation_id,
-        address=_clean_email(by.email),
+        email=_clean_email(by.email),
         incident=incident,
-        defaults={"person": by, "paused_at": None, "paused_because": ""},
-        create_defaults={"person": by, "asked_at": now, "confirmed_at": now},
+        defaults={"person": by, "paused_at": None, "pause_reason": ""},
+        create_defaults={"person": by, "requested_at": now, "confirmed_at": now},
     )
     return subscription if subscription.confirmed_at else confirm(subscription)
 
@@ -116,8 +116,8 @@ def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) ->
     """Confirm a subscription, set its components and resume it if paused. Idempotent."""
     locked = Subscription.objects.select_for_update(of=("self",)).get(pk=subscription.pk)
     locked.confirmed_at = locked.confirmed_at or timezone.now()
-    locked.paused_at, locked.paused_because = None, ""
-    locked.save(update_fields=["confirmed_at", "paused_at", "paused_because"])
+    locked.paused_at, locked.pause_reason = None, ""
+    locked.save(update_fields=["confirmed_at", "paused_at", "pause_reason"])
     _set_components(locked, component_ids)
     return locked
 
@@ -131,7 +131,7 @@ def unsubscribe(token: str) -> None:
 def erase(subscription: Subscription, *, by: Principal) -> None:
     """Delete all subscriptions of this email address. The audit event omits the address. Raises ForbiddenError."""
     may(by, ADMINISTER).raise_if_denied()
-    same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, address=subscription.address)
+    same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, email=subscription.email)
     if same_email.delete()[0]:
         record_event(events.SUBSCRIBER_ERASED, subscription, by=by)
 
@@ -139,8 +139,8 @@ def erase(subscription: Subscription, *, by: Principal) -> None:
 def pause(organisation_id: UUID, emails: Collection[str], reason: str) -> int:
     """Pause undeliverable addresses until they confirm again. Return the number of newly paused subscriptions."""
     active = Subscription.objects.filter(organisation_id=organisation_id, paused_at=None)
-    active = active.filter(address__in=[email.lower() for email in emails])
-    return active.update(paused_at=timezone.now(), paused_because=reason[:200])
+    active = active.filter(email__in=[email.lower() for email in emails])
+    return active.update(paused_at=timezone.now(), pause_reason=reason[:200])
 
 
 def get_unsubscribe_url(person: Person, incident: Incident) -> str:
@@ -152,20 +152,20 @@ def get_unsubscribe_url(person: Person, incident: Incident) -> str:
 def list_for_organisation(organisation: Organisation) -> QuerySet[Subscription]:
     """Return all of the organisation's subscriptions, confirmed or not, with their selected components."""
     queryset = Subscription.objects.filter(organisation=organisation).select_related("incident")
-    return queryset.prefetch_related("parts__component")
+    return queryset.prefetch_related("components__component")
 
 
 def describe_topic(subscription: Subscription) -> str:
     """Describe what a subscription covers: an incident, selected components or everything."""
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
-    return ", ".join(selection.component.name for selection in subscription.parts.all()) or "all components"
+    return ", ".join(selection.component.name for selection in subscription.components.all()) or "all components"
 
 
 def delete_expired() -> int:
     """Delete expired unconfirmed subscriptions and those for long-resolved incidents. Return the rows deleted."""
     now = timezone.now()
-    never_confirmed = Q(confirmed_at=None, asked_at__lt=now - CONFIRMATION_TTL)
+    never_confirmed = Q(confirmed_at=None, requested_at__lt=now - CONFIRMATION_TTL)
     long_resolved = Q(
         incident__state=IncidentState.RESOLVED, incident__resolved_at__lt=now - RETENTION_AFTER_RESOLUTION
     )
@@ -185,8 +185,8 @@ def _clean_email(raw_email: str) -> str:
 
 def _enforce_rate_limits(organisation: Organisation, email: str) -> None:
     """Prevent flooding a third party's mailbox and exhausting the email quota that subscribers need."""
-    recent = Subscription.objects.filter(organisation=organisation, asked_at__gt=timezone.now() - RATE_LIMIT_WINDOW)
-    if recent.filter(address=email).count() >= MAX_PER_EMAIL:
+    recent = Subscription.objects.filter(organisation=organisation, requested_at__gt=timezone.now() - RATE_LIMIT_WINDOW)
+    if recent.filter(email=email).count() >= MAX_PER_EMAIL:
         raise _build_rate_limit_error(
             "Too many subscription requests for this email address. Check your inbox for a confirmation email."
         )
@@ -206,9 +206,11 @@ def _set_components(subscription: Subscription, component_ids: Collection[UUID])
     selected_ids = all_ids & set(component_ids)
     if subscription.incident_id or selected_ids == all_ids:
         selected_ids = set()
-    subscription.parts.exclude(component__in=selected_ids).delete()
+    subscription.components.exclude(component__in=selected_ids).delete()
     selections = [
-        ChosenPart(organisation_id=subscription.organisation_id, subscription=subscription, component_id=component_id)
+        SubscribedComponent(
+            organisation_id=subscription.organisation_id, subscription=subscription, component_id=component_id
+        )
         for component_id in selected_ids
     ]
-    ChosenPart.objects.bulk_create(selections, ignore_conflicts=True)
+    SubscribedComponent.objects.bulk_create(selections, ignore_conflicts=True)

@@ -16,7 +16,7 @@ register.simple_tag(unannounced_incidents.needs_public_decision)
 @register.simple_tag
 def kept_from_public(incident: Incident) -> object:
     """Return the decision not to publish the incident, with its author and reason, or None."""
-    return getattr(incident, "public_silence", None)
+    return getattr(incident, "public_update_waiver", None)
 
 
 @register.filter

@@ -15,13 +15,13 @@ from django.urls import reverse
 
 from apps.accounts.actors import Principal
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.slots import describe_requirement
 from apps.communications import events
-from apps.communications.models import Update, WaitingUpdate
+from apps.communications.models import PendingUpdate, Update
 from apps.communications.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import System, record_event
@@ -72,7 +72,7 @@ def request_approval(
     next_update_minutes: int | None,
     policy_decision: PolicyDecision,
     corrects: Update | None = None,
-) -> Question:
+) -> ApprovalRequest:
     """Store the update and create an approval request for it. A double submission returns the first request.
 
     `corrects` is the update that this one replaces. Raises ForbiddenError if `by` is not a person, because a person
@@ -82,8 +82,8 @@ def request_approval(
         raise ForbiddenError("This update requires approval, which only a user can request. Use a personal token.")
     duplicate = get_pending(incident).filter(author=by, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
-        return duplicate.question
-    pending_update = WaitingUpdate(
+        return duplicate.approval_request
+    pending_update = PendingUpdate(
         id=new_id(),
         organisation_id=incident.organisation_id,
         incident=incident,
@@ -93,7 +93,7 @@ def request_approval(
         **fields,
     )
     audience_label = AUDIENCE_LABELS[Visibility(pending_update.audience)]
-    pending_update.question = lifecycle.request_approval(
+    pending_update.approval_request = lifecycle.request_approval(
         organisation=incident.organisation,
         kind=KIND,
         title=(
@@ -116,14 +116,14 @@ def request_approval(
         incident=incident,
         whom=audience_label,
         text=pending_update.text,
-        question=str(pending_update.question.pk),
+        question=str(pending_update.approval_request.pk),
     )
-    return pending_update.question
+    return pending_update.approval_request
 
 
-def publish_approved(approval_request: Question, by: Person | System) -> None:
+def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Publish exactly the approved text, attributed to its author. Raises ApplicationError if it is outdated."""
-    pending_update = WaitingUpdate.objects.select_related("author").get(question=approval_request)
+    pending_update = PendingUpdate.objects.select_related("author").get(approval_request=approval_request)
     incident = lock_incident(pending_update.incident_id, pending_update.organisation_id)
     if pending_update.corrects_id:
         original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
@@ -145,11 +145,11 @@ def publish_approved(approval_request: Question, by: Person | System) -> None:
 
 
 @transaction.atomic
-def withdraw(pending_update: WaitingUpdate, *, by: Person) -> WaitingUpdate:
+def withdraw(pending_update: PendingUpdate, *, by: Person) -> PendingUpdate:
     """Withdraw a pending update. Raises ForbiddenError unless `by` wrote it, ApplicationError if it is decided."""
     if pending_update.author_id != by.pk:
         raise ForbiddenError("Only the author can withdraw this update. Reject it instead.")
-    approval_request = Question.objects.select_for_update().get(pk=pending_update.question_id)
+    approval_request = ApprovalRequest.objects.select_for_update().get(pk=pending_update.approval_request_id)
     if approval_request.state != "open":
         raise ApplicationError(
             "This update cannot be withdrawn because its approval request is closed.",
@@ -157,12 +157,12 @@ def withdraw(pending_update: WaitingUpdate, *, by: Person) -> WaitingUpdate:
             state=approval_request.state,
         )
     lifecycle.void(approval_request, by=by, reason="withdrawn by its author")
-    return WaitingUpdate.objects.select_related("incident", "author", "question").get(pk=pending_update.pk)
+    return PendingUpdate.objects.select_related("incident", "author", "approval_request").get(pk=pending_update.pk)
 
 
-def list_facts(approval_request: Question) -> list[Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the text, the audience and the next update interval for approvers."""
-    pending_update = WaitingUpdate.objects.select_related("author", "corrects").get(question=approval_request)
+    pending_update = PendingUpdate.objects.select_related("author", "corrects").get(approval_request=approval_request)
     minutes = pending_update.next_update_minutes
     replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
     return [
@@ -175,12 +175,12 @@ def list_facts(approval_request: Question) -> list[Fact]:
     ]
 
 
-def get_all_proposed(incident: Incident) -> QuerySet[WaitingUpdate]:
+def get_all_proposed(incident: Incident) -> QuerySet[PendingUpdate]:
     """Return all of the incident's updates that were ever submitted for approval."""
-    return WaitingUpdate.objects.filter(incident=incident)
+    return PendingUpdate.objects.filter(incident=incident)
 
 
-def get_pending(incident: Incident) -> QuerySet[WaitingUpdate]:
+def get_pending(incident: Incident) -> QuerySet[PendingUpdate]:
     """Return the incident's updates that are pending approval, oldest first."""
-    pending_updates = WaitingUpdate.objects.filter(incident=incident, question__state="open")
-    return pending_updates.select_related("question", "author", "incident").order_by("created_at")
+    pending_updates = PendingUpdate.objects.filter(incident=incident, approval_request__state="open")
+    return pending_updates.select_related("approval_request", "author", "incident").order_by("created_at")

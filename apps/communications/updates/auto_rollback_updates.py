@@ -22,7 +22,7 @@ ROLLING_BACK = IncidentState.ROLLING_BACK
 
 def announce_automatic_rollbacks() -> int:
     """Announce each rollback that started automatically in the last hour, once. Return how many were new."""
-    proposals = Proposal.objects.filter(agreement__isnull=False, proposed_at__gt=Now() - SWEEP_WINDOW)
+    proposals = Proposal.objects.filter(pre_approval__isnull=False, proposed_at__gt=Now() - SWEEP_WINDOW)
     proposals = proposals.filter(rollback__incident__state=ROLLING_BACK)
     return sum(
         _announce(proposal) for proposal in proposals.select_related("rollback__requester", "rollback__revision")

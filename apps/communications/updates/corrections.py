@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db import transaction
 
 from apps.accounts.actors import Principal
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications.models import Update
 from apps.communications.permissions import may_post_update
@@ -17,7 +17,7 @@ MAX_TEXT_LENGTH = 4000
 
 
 @transaction.atomic
-def correct_update(update: Update, *, by: Principal, text: str) -> Update | Question:
+def correct_update(update: Update, *, by: Principal, text: str) -> Update | ApprovalRequest:
     """Replace an update's text, including in chats. Emails are neither changed nor resent.
 
     If external updates require approval, so do their corrections, and the approval request is returned. Identical text

@@ -8,7 +8,7 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from apps.accounts.actors import Principal
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.models import Update
@@ -38,7 +38,7 @@ def post_update(
     next_update_minutes: int | None = None,
     phase: str | None = None,
     channel: str = "",
-) -> Update | Question:
+) -> Update | ApprovalRequest:
     """Post an update to an audience (internal, stakeholder or public), optionally scheduling the next one.
 
     An external update satisfies the current deadline and replaces or clears it. An internal update leaves the deadline

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.scopes import get_scope
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.communications import events
 from apps.communications.models import Update
 from apps.incidents.commitments import FollowUp
@@ -37,7 +37,7 @@ def publish_update(
     *,
     by: Actor,
     next_update_minutes: int | None,
-    approval_request: Question | None = None,
+    approval_request: ApprovalRequest | None = None,
 ) -> Update:
     """Create an update from `fields` (audience, phase, text) as `by`. The caller must have locked the incident.
 
@@ -49,7 +49,7 @@ def publish_update(
         incident=incident,
         author_id=by.pk,
         next_update_at=next_update_at,
-        question=approval_request,
+        approval_request=approval_request,
         **fields,
     )
     if update.audience != Visibility.INTERNAL:  # internal updates do not affect the external deadline
@@ -68,7 +68,9 @@ def publish_update(
     return update
 
 
-def apply_correction(update: Update, text: str, *, by: Principal, approval_request: Question | None = None) -> Update:
+def apply_correction(
+    update: Update, text: str, *, by: Principal, approval_request: ApprovalRequest | None = None
+) -> Update:
     """Save the corrected text. The caller must hold the row locks and have any required approval.
 
     The new audit event supersedes the previous one, which is then hidden from external viewers.
@@ -81,8 +83,8 @@ def apply_correction(update: Update, text: str, *, by: Principal, approval_reque
         .order_by("-seq")
         .first()
     )
-    update.text, update.question, update.corrected_at = text, approval_request, database_now()
-    update.save(update_fields=["text", "question", "corrected_at"])
+    update.text, update.approval_request, update.corrected_at = text, approval_request, database_now()
+    update.save(update_fields=["text", "approval_request", "corrected_at"])
     record_event(
         events.UPDATE_CORRECTED,
         update,

@@ -10,7 +10,7 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Person
 from apps.checklists import lifecycle
-from apps.communications.models import Update, WaitingUpdate
+from apps.communications.models import PendingUpdate, Update
 from apps.communications.status_words import ENDED_WHILE_FAILING, PHASES
 from apps.communications.updates import approval, playbook_messages
 from apps.communications.updates.fact_check import list_data_losses
@@ -32,7 +32,7 @@ LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists sto
 def post_missing_resolutions() -> int:
     """Post a resolution update for each recently resolved incident that lacks one. Return how many. Idempotent."""
     external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
-    pending_resolutions = WaitingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
+    pending_resolutions = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
     resolved = Incident.objects.filter(state=RESOLVED_PHASE, resolved_at__gt=Now() - SWEEP_WINDOW)
     # "public" sorts before "stakeholder", so this is the latest phase announced to the widest audience.
     last_phase = Subquery(external_updates.order_by("audience", "-created_at").values("phase")[:1])

@@ -10,7 +10,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from apps.accounts.actors import Principal
 from apps.communications import events
-from apps.communications.models import Component, PublicSilence, StatusPage, Update
+from apps.communications.models import Component, PublicUpdateWaiver, StatusPage, Update
 from apps.communications.permissions import may_post_update
 from apps.communications.updates.posting import lock_incident
 from apps.incidents.models import Incident, Severity
@@ -25,7 +25,7 @@ MAX_REASON_LENGTH = 300
 
 def get_unannounced_incidents(environment_ids: Collection[Any]) -> QuerySet[Incident]:
     """Return serious open incidents that are neither on the status page nor deliberately unpublished."""
-    return _get_without_public_update(environment_ids).filter(externally_visible=False, public_silence=None)
+    return _get_without_public_update(environment_ids).filter(externally_visible=False, public_update_waiver=None)
 
 
 def needs_public_decision(incident: Incident) -> bool:
@@ -35,13 +35,13 @@ def needs_public_decision(incident: Incident) -> bool:
     """
     open_page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
     components = Component.objects.filter(environment=incident.environment_id).filter(Exists(open_page))
-    is_undecided = Q(public_silence=None) | Q(externally_visible=True)
+    is_undecided = Q(public_update_waiver=None) | Q(externally_visible=True)
     undecided = _get_without_public_update([incident.environment_id]).filter(is_undecided, pk=incident.pk)
     return undecided.exists() and components.exists()
 
 
 @transaction.atomic
-def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> PublicSilence:
+def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> PublicUpdateWaiver:
     """Record the decision not to publish an incident. A public update can still be posted later.
 
     Idempotent. Raises ForbiddenError, InvalidInputError, or ApplicationError if the incident is already public.
@@ -49,14 +49,14 @@ def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> Public
     incident = lock_incident(incident.pk, incident.organisation_id)
     may_post_update(by, incident).raise_if_denied()
     reason = clean_text(reason, "reason", limit=MAX_REASON_LENGTH)
-    if decision := PublicSilence.objects.filter(incident=incident).first():
+    if decision := PublicUpdateWaiver.objects.filter(incident=incident).first():
         return decision
     if incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists():
         raise ApplicationError(
             f"{incident.reference} is already on the public status page. Nothing was changed. Post a public "
             "update instead."
         )
-    decision = PublicSilence.objects.create(
+    decision = PublicUpdateWaiver.objects.create(
         organisation_id=incident.organisation_id, incident=incident, person_id=by.pk, reason=reason
     )
     record_event(events.INCIDENT_MARKED_PRIVATE, decision, by=by, incident=incident, reason=reason)

@@ -35,7 +35,9 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
     form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
     if request.method == "POST" and (email_matches or form.is_valid()):
         chat_account = accounts.link_account(token, by=request.person)
-        messages.success(request, f"{chat_account.place} account {chat_account.name} is now linked to your profile.")
+        messages.success(
+            request, f"{chat_account.connection_name} account {chat_account.name} is now linked to your profile."
+        )
         return redirect(f"{reverse('accounts:profile')}#chat-accounts")
     context: dict[str, Any] = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "communications/link_chat.html", context, status=422 if form.errors else 200)

@@ -137,7 +137,7 @@ class StatusPageForm(forms.Form):
     def __init__(
         self, data: Any, *, page: StatusPage, environments: Iterable[Environment], names: dict[Any, str]
     ) -> None:
-        super().__init__(data, initial={"open": page.open, "words": page.words, "mail": page.mail_id})
+        super().__init__(data, initial={"open": page.open, "words": page.intro, "mail": page.mail_id})
         connections = Connection.objects.active_in(page.organisation_id)
         email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
         field = self.fields["mail"]

@@ -17,7 +17,7 @@ from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_visible_to
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.calendar import get_calendar
 from apps.communications.models import Component, Maintenance, StatusPage
@@ -92,8 +92,10 @@ def _submit_form(form: MaintenanceForm, action: Any) -> Any:
         return None
 
 
-def _redirect_after_save(request: Request, outcome: Maintenance | Question, success_message: str) -> HttpResponse:
-    if isinstance(outcome, Question):
+def _redirect_after_save(
+    request: Request, outcome: Maintenance | ApprovalRequest, success_message: str
+) -> HttpResponse:
+    if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The announcement will be published once it is approved.")
         return redirect(outcome.url)
     messages.success(request, success_message)

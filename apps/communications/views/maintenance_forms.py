@@ -64,7 +64,9 @@ def _get_initial(
 ) -> dict[str, Any]:
     """Return initial values from the maintenance being edited or the release window, or default to tomorrow."""
     if maintenance:
-        selected_ids = [str(component_id) for component_id in maintenance.parts.values_list("component_id", flat=True)]
+        selected_ids = [
+            str(component_id) for component_id in maintenance.components.values_list("component_id", flat=True)
+        ]
         current_values = {name: getattr(maintenance, name) for name in ("title", "text", "starts_at", "ends_at")}
         return {**current_values, "parts": selected_ids}
     if window:

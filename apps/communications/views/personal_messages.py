@@ -21,7 +21,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.sessions import describe_user_agent
 from apps.approvals.views.approval_requests import get_approval_request
-from apps.communications.models import Device, Notice, PersonalChannel
+from apps.communications.models import Device, Notification, PersonalChannel
 from apps.communications.notifications import reachability
 from apps.communications.notifications.sample_message import send_test_notification
 from apps.communications.people import devices, preferences
@@ -123,7 +123,9 @@ def send_test(request: Request) -> HttpResponse:
 def open_notice(request: Request, pk: UUID) -> HttpResponse:
     """Mark a notice as opened and redirect to its subject."""
     return redirect(
-        personal_notices.mark_opened(get_or_404(Notice.objects.exclude(leads_to=""), request, pk=pk), by=request.person)
+        personal_notices.mark_opened(
+            get_or_404(Notification.objects.exclude(link_url=""), request, pk=pk), by=request.person
+        )
     )
 
 
@@ -148,7 +150,7 @@ def notification_log(request: Request, pk: UUID) -> HttpResponse:
 def _render_settings(request: Request, form: NotificationSettingsForm | None = None, status: int = 200) -> HttpResponse:
     person = request.person
     initial: dict[str, Any] = {
-        "ways": [channel for channel in PersonalChannel.values if channel not in person.ways_off],
+        "ways": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
         "phone": person.phone,
         "quiet_from": person.quiet_from,
         "quiet_until": person.quiet_until,

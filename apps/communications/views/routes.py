@@ -48,7 +48,7 @@ def route_list(request: Request) -> HttpResponse:
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
     mention_policy = outbox.get_mention_policy(request.organisation.pk)
     mention_form = ChannelMentionForm(
-        initial={"everybody": mention_policy.everybody, "present": mention_policy.present}
+        initial={"everybody": mention_policy.channel_severities, "present": mention_policy.here_severities}
     )
     context = {
         "form": form,
@@ -113,7 +113,9 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     """Show an incident's notices with their delivery status, and the routes that lack the latest update."""
     incident = get_internal_incident(request, pk)
-    notices = incident.notices.exclude(reason__startswith=mailing.REASON_PREFIX)  # subscriber emails are only counted
+    notices = incident.notifications.exclude(
+        reason__startswith=mailing.REASON_PREFIX
+    )  # subscriber emails are only counted
     notices = notices.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
     notice_rows = [
         {"notice": notice, "by": accounts.get_transport_label(notice), "to": accounts.get_recipient_label(notice)}

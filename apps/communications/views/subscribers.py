@@ -27,12 +27,12 @@ def subscriber_list(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     all_subscriptions = subscriptions.list_for_organisation(request.organisation)
     if request.GET.get("format") == "csv":
-        csv_rows = map(build_csv_row, all_subscriptions.order_by("address"))
+        csv_rows = map(build_csv_row, all_subscriptions.order_by("email"))
         return csv_response("subscribers.csv", CSV_COLUMNS, csv_rows, downloaded_by=request.person)
     matches = search_queryset(
         request,
-        all_subscriptions.order_by("address", "pk"),
-        search_fields=("address",),
+        all_subscriptions.order_by("email", "pk"),
+        search_fields=("email",),
         singular="subscriber",
         plural="subscribers",
     )
@@ -59,12 +59,12 @@ def erase_subscriber(request: Request, pk: UUID) -> HttpResponse:
 
 
 def build_csv_row(subscription: Subscription) -> dict[str, str]:
-    requested_at, confirmed_at = subscription.asked_at, subscription.confirmed_at
+    requested_at, confirmed_at = subscription.requested_at, subscription.confirmed_at
     return {
-        "address": subscription.address,
+        "address": subscription.email,
         "about": subscriptions.describe_topic(subscription),
         "state": subscription.state,
         "asked_at": requested_at.isoformat(timespec="seconds"),
         "confirmed_at": confirmed_at.isoformat(timespec="seconds") if confirmed_at else "",
-        "paused_because": subscription.paused_because,
+        "paused_because": subscription.pause_reason,
     }

@@ -56,7 +56,7 @@ def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
     subscription = find_subscription(word)
     if subscription is None:
         return _make_private(render(request, "communications/subscription_over.html"))
-    selected_ids = list(subscription.parts.values_list("component_id", flat=True))
+    selected_ids = list(subscription.components.values_list("component_id", flat=True))
     form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), selected_ids=selected_ids)
     context = {"subscription": subscription, "form": form, "token": word, "was_saved": "kept" in request.GET}
     return _make_private(render(request, "communications/subscription.html", context))

@@ -12,8 +12,8 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.form_posts import add_form_error
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
-from apps.communications.models import WaitingUpdate
+from apps.approvals.models import ApprovalRequest
+from apps.communications.models import PendingUpdate
 from apps.communications.permissions import may_post_update
 from apps.communications.status_page import live
 from apps.communications.subscribers import subscriptions
@@ -83,7 +83,7 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
         except InvalidInputError as error:
             add_form_error(form, error)
         else:
-            if isinstance(outcome, Question):
+            if isinstance(outcome, ApprovalRequest):
                 messages.info(request, "Approval requested. The update will be published once it is approved.")
                 return redirect("communications:waiting", incident.pk)
             messages.success(request, "Update posted.")
@@ -115,7 +115,7 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
         except InvalidInputError as error:
             form.add_error("text", error.message)
         else:
-            if isinstance(outcome, Question):
+            if isinstance(outcome, ApprovalRequest):
                 messages.info(request, "Approval requested. The edit will be published once it is approved.")
                 return redirect("communications:waiting", incident.pk)
             messages.success(request, "Update saved. No new emails were sent.")
@@ -149,7 +149,7 @@ def pending_updates(request: Request, pk: UUID) -> HttpResponse:
 def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     """Withdraw the user's own pending update."""
     incident = get_internal_incident(request, pk)
-    pending_update = WaitingUpdate.objects.filter(incident=incident, pk=update_id).first()
+    pending_update = PendingUpdate.objects.filter(incident=incident, pk=update_id).first()
     if pending_update is None:
         raise NotFoundError("Pending update not found.")
     approval.withdraw(pending_update, by=request.person)

@@ -78,4 +78,6 @@ def create_lifting(request: Request, id: str, body: Lifting) -> Status:
 
 
 def _get_queryset() -> Any:
-    return Freeze.objects.select_related("service", "environment__service", "created_by", "lifted_by", "question")
+    return Freeze.objects.select_related(
+        "service", "environment__service", "created_by", "lifted_by", "approval_request"
+    )

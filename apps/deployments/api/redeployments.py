@@ -8,7 +8,7 @@ from ninja import Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
 from apps.deployments.models import Environment
 from apps.deployments.releases import redeployment
@@ -57,7 +57,7 @@ def _get_environment(request: Request, slug: str, name: str) -> Environment:
     return rest_api.get_or_404(Environment.objects.select_related("service"), request, service__slug=slug, name=name)
 
 
-def _serialize_request(approval_request: Question, details: Any) -> dict[str, Any]:
+def _serialize_request(approval_request: ApprovalRequest, details: Any) -> dict[str, Any]:
     return {
         "approval": str(approval_request.pk),
         "version": details["version"],
@@ -65,6 +65,6 @@ def _serialize_request(approval_request: Question, details: Any) -> dict[str, An
         "evidence": details["evidence"],
         "state": approval_request.state,
         "requester": approval_request.requester.email,
-        "asked_at": approval_request.asked_at,
+        "asked_at": approval_request.requested_at,
         "expires_at": approval_request.expires_at,
     }

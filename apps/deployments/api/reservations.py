@@ -15,7 +15,7 @@ from apps.accounts.visibility import filter_by_visibility, get_internal_visibili
 from apps.deployments import reservations
 from apps.deployments.api.serializers import get_service_url
 from apps.deployments.lookup import resolve_environment, resolve_scope, resolve_service
-from apps.deployments.models import Environment, Occupancy, ReleaseWindow
+from apps.deployments.models import Environment, ReleaseWindow, Reservation
 from apps.deployments.releases.windows import WindowSummary, cancel_window, plan_window, summarise_window
 
 router = Router(tags=["deployments"])
@@ -78,7 +78,7 @@ def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict
 def give_environment_back(request: Request, id: str) -> Status:
     """Only the holder or an administrator can release a reservation."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    reservations.release(rest_api.get_or_404(Occupancy, request, pk=id), by=rest_api.require_person(request))
+    reservations.release(rest_api.get_or_404(Reservation, request, pk=id), by=rest_api.require_person(request))
     return Status(204, None)
 
 
@@ -141,7 +141,7 @@ def _get_environment(request: Request, slug: str, name: str) -> Environment:
     return rest_api.get_or_404(environments, request, service__slug=slug, name=name)
 
 
-def _serialize_reservation(reservation: Occupancy) -> dict[str, Any]:
+def _serialize_reservation(reservation: Reservation) -> dict[str, Any]:
     return {
         "id": str(reservation.pk),
         "service": reservation.environment.service.slug,

@@ -18,9 +18,9 @@ from apps.deployments.models import (
     Environment,
     EnvironmentConnection,
     Freeze,
-    Part,
     Pin,
     Service,
+    ServiceComponent,
 )
 from apps.deployments.production.live_status import get_live_status
 
@@ -48,12 +48,16 @@ def prefetch_service_details(
         .prefetch_related(Prefetch("pins", pins, "open_pins"))
         .order_by("name")
     )
-    is_external_or_visible = Q(own=None) | Q(own__in=filter_by_visibility(Service.objects.all(), visibility))
+    is_external_or_visible = Q(internal_service=None) | Q(
+        internal_service__in=filter_by_visibility(Service.objects.all(), visibility)
+    )
     return services.prefetch_related(
         Prefetch("environments", environments, "known_environments"),
-        Prefetch("parts", Part.objects.filter(retired=False), "known_parts"),
+        Prefetch("components", ServiceComponent.objects.filter(retired=False), "known_parts"),
         Prefetch(
-            "dependencies", Dependency.objects.filter(is_external_or_visible).select_related("own"), "known_needs"
+            "dependencies",
+            Dependency.objects.filter(is_external_or_visible).select_related("internal_service"),
+            "known_needs",
         ),
     )
 
@@ -72,7 +76,7 @@ def serialize_service(service: Any, release_visibility: Visibility = FULL_VISIBI
             {
                 "purpose": dependency.purpose,
                 "name": str(dependency),
-                "service": dependency.own.slug if dependency.own else None,
+                "service": dependency.internal_service.slug if dependency.internal_service else None,
                 "status_url": dependency.status_url,
             }
             for dependency in (service.known_needs if release_visibility.includes(get_scope(service)) else [])
@@ -105,7 +109,7 @@ def serialize_environment(
         "pinned": _serialize_pin(pins[0]) if pins and pins[0].holds else None,
         "held": _serialize_pin(pins[0]) if pins else None,
         "rollbacks_frozen": environment.freeze_switch.frozen,
-        "frozen_connections": sorted(set(connection_ids.values()) & set(environment.freeze_switch.held)),
+        "frozen_connections": sorted(set(connection_ids.values()) & set(environment.freeze_switch.frozen_connections)),
         "html_url": f"{get_service_url(service)}#{environment.name}",
     }
 
@@ -144,7 +148,9 @@ def serialize_freeze(freeze: Freeze) -> dict[str, Any]:
     An environment is always given with its service, since a name such as "production" is not unique.
     """
     service = freeze.environment.service if freeze.environment else freeze.service
-    lift_request = freeze.question if freeze.question and freeze.question.state == "open" else None
+    lift_request = (
+        freeze.approval_request if freeze.approval_request and freeze.approval_request.state == "open" else None
+    )
     return {
         "id": str(freeze.pk),
         "stops": freeze.stops,

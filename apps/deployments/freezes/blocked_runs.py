@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import Fact
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Environment, Freeze
@@ -95,7 +95,7 @@ def describe_lift_effects(freeze: Freeze) -> str:
     return " ".join(sentences)
 
 
-def list_facts(approval_request: Question) -> list[Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts for approvers of a lift: the reason for the freeze, the reason to lift it, and the effects."""
     freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
@@ -103,7 +103,7 @@ def list_facts(approval_request: Question) -> list[Fact]:
         Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
         Fact("Reason for lifting", approval_request.rule_reason),
     ]
-    if freeze.together:
+    if freeze.group_id:
         lift_facts.append(
             Fact(
                 "Scope",

@@ -67,18 +67,18 @@ def format_scope(freeze: Freeze) -> str:
 
 def _join_global_freezes(organisation_id: UUID) -> None:
     """Add rows for the active global freezes to an organisation that was created after they started."""
-    global_freezes = Freeze.objects.active().exclude(together=None)
-    own_freezes = Freeze.objects.exclude(together=None).filter(organisation_id=organisation_id)  # includes lifted ones
-    joined_group_ids = set(own_freezes.values_list("together", flat=True))
+    global_freezes = Freeze.objects.active().exclude(group_id=None)
+    own_freezes = Freeze.objects.exclude(group_id=None).filter(organisation_id=organisation_id)  # includes lifted ones
+    joined_group_ids = set(own_freezes.values_list("group_id", flat=True))
     with unrestricted():  # read other tenants' rows
         missing_freezes = list(
-            global_freezes.exclude(together__in=joined_group_ids).order_by("together").distinct("together")
+            global_freezes.exclude(group_id__in=joined_group_ids).order_by("group_id").distinct("group_id")
         )
     for global_freeze in missing_freezes:
         freeze = Freeze(
             organisation_id=organisation_id, stops=global_freeze.stops, scope="all", reason=global_freeze.reason
         )
-        freeze.together = global_freeze.together
+        freeze.group_id = global_freeze.group_id
         freeze.save(force_insert=True)
         event_details: dict[str, Any] = {"stops": freeze.stops, "scope": format_scope(freeze), "reason": freeze.reason}
         record_event(events.FREEZE_CREATED, freeze, by=SYSTEM, **event_details)

@@ -100,7 +100,7 @@ def _create_freeze(
         environment=environment,
         reason=reason,
         created_by_id=by.pk,
-        together=group_id,
+        group_id=group_id,
     )
     if stops == "rollbacks":
         list(get_switches(new_freeze).select_for_update().order_by("pk"))  # waits for open intents, blocks new ones

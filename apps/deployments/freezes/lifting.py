@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import may_vote
 from apps.approvals.requests import lifecycle as approval_requests
@@ -37,7 +37,7 @@ LIFT_EXPIRES_MINUTES = 24 * 60
 
 
 @transaction.atomic
-def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
+def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
     """Create and return an approval request to lift the freeze.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already lifted, a request is already open, or
@@ -46,9 +46,15 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
     permissions.may_request_lift(by, freeze).raise_if_denied()
     reason = validation.clean_text(reason, "reason", limit=2000)
     Freeze.objects.select_for_update(no_key=True).get(pk=freeze.pk)
-    freeze = Freeze.objects.select_related("question").get(pk=freeze.pk)  # reload after locking: it may have changed
+    freeze = Freeze.objects.select_related("approval_request").get(
+        pk=freeze.pk
+    )  # reload after locking: it may have changed
     _require_active(freeze)
-    if freeze.question and freeze.question.state == "open" and freeze.question.expires_at > timezone.now():
+    if (
+        freeze.approval_request
+        and freeze.approval_request.state == "open"
+        and freeze.approval_request.expires_at > timezone.now()
+    ):
         raise ApplicationError("A request to lift this freeze is already awaiting approval.", code="already_asked")
     policy_decision = _get_policy_decision(freeze)
     require_other_approver(
@@ -58,7 +64,7 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
         advice="assign a role with the freeze permission to a second user.",
     )
     scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
-    freeze.question = approval_requests.request_approval(
+    freeze.approval_request = approval_requests.request_approval(
         organisation=by.organisation,
         kind=LIFT_KIND,
         title=f"Lift the freeze on {freeze.stops} for {scope_label}",
@@ -71,9 +77,9 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
         rule_reason=reason[:300],
         **policy_decision.as_request_kwargs(),
     )
-    freeze.save(update_fields=["question"])
+    freeze.save(update_fields=["approval_request"])
     record_event(events.FREEZE_LIFT_REQUESTED, freeze, by=by, reason=reason, stops=freeze.stops, scope=scope_label)
-    return freeze.question
+    return freeze.approval_request
 
 
 @transaction.atomic
@@ -109,7 +115,7 @@ class CommandLineOperator:
 
 
 @transaction.atomic
-def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: Person, approver: Person) -> None:
+def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, requester: Person, approver: Person) -> None:
     """Lift a freeze from the command line if `approver` could approve it alone. The request is voided, not voted on.
 
     Raises ForbiddenError if `approver` may not vote, and ApplicationError if more approvals are required.
@@ -122,14 +128,14 @@ def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: P
     operator = CommandLineOperator(requester=requester, approver=approver)
     approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     lift(freeze, by=operator)
-    if freeze.together:
-        transaction.on_commit(partial(lift_global_freeze, freeze.together, by=operator))
+    if freeze.group_id:
+        transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))
 
 
 def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
     """Lift the remaining rows of a global freeze on behalf of an installation operator. Idempotent."""
     with unrestricted():  # spans all tenants
-        freezes = list(Freeze.objects.active().filter(together=group_id).order_by("organisation_id"))
+        freezes = list(Freeze.objects.active().filter(group_id=group_id).order_by("organisation_id"))
         for freeze in freezes:
             with transaction.atomic():
                 lock_organisation(freeze.organisation_id)
@@ -137,7 +143,7 @@ def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
                     lift(freeze, by=by)
 
 
-def on_lift_approved(approval_request: Question, by: Person | System) -> None:
+def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Lift the freeze in the transaction of the deciding vote.
 
     Each organisation lifts its own row of a global freeze, after reviewing its own runs. If an installation operator
@@ -150,8 +156,8 @@ def on_lift_approved(approval_request: Question, by: Person | System) -> None:
     freeze = Freeze.objects.get(pk=approval_request.subject_id, organisation_id=approval_request.organisation_id)
     if freeze.lifted_at is None:
         lift(freeze, by=by)
-        if freeze.together and permissions.is_installation_operator(approval_request.requester):
-            transaction.on_commit(partial(lift_global_freeze, freeze.together))
+        if freeze.group_id and permissions.is_installation_operator(approval_request.requester):
+            transaction.on_commit(partial(lift_global_freeze, freeze.group_id))
 
 
 def _format_local_scope(freeze: Freeze) -> str:

@@ -103,13 +103,13 @@ def sync_blocked_connections(organisation_id: Any) -> None:
         blocked_ids = sorted(
             {str(block.connection.pk) for block in blocks if not block.freeze.covers(switch.environment)}
         )
-        if blocked_ids != switch.held:
+        if blocked_ids != switch.frozen_connections:
             changes[switch.pk] = blocked_ids
     # The write lock waits for intents in progress.
     for switch in FreezeSwitch.objects.filter(pk__in=changes).select_for_update().order_by("pk"):
-        switch.held = changes[switch.pk]
+        switch.frozen_connections = changes[switch.pk]
         switch.generation += 1
-        switch.save(update_fields=["held", "generation"])
+        switch.save(update_fields=["frozen_connections", "generation"])
 
 
 @contextmanager

@@ -19,7 +19,7 @@ from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.rules.matching import is_production
 from apps.deployments import events, permissions
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models import Environment, ProductionPlace
+from apps.deployments.models import Environment, ProductionAccount
 from apps.deployments.production.account_usage import list_account_uses
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
@@ -41,22 +41,22 @@ def record_production_accounts(environment: Environment) -> None:
         return
     existing = {
         (row.connection_id, json.dumps(row.accounts, sort_keys=True)): row
-        for row in ProductionPlace.objects.filter(environment=environment)
+        for row in ProductionAccount.objects.filter(environment=environment)
     }
     to_create = {}
     for use in environment.connections.exclude(role__in=sorted(NOTIFICATION_ROLES)).select_related("connection"):
         accounts = [account.as_json() for account in get_target_accounts(use.connection)]
         key = use.connection_id, json.dumps(accounts, sort_keys=True)
         if accounts and key not in existing:
-            to_create[key] = ProductionPlace(
+            to_create[key] = ProductionAccount(
                 organisation_id=environment.organisation_id,
                 environment=environment,
                 connection=use.connection,
                 accounts=accounts,
             )
         elif accounts and existing[key].released_at:
-            ProductionPlace.objects.filter(pk=existing[key].pk).update(released_at=None, released_by=None)
-    ProductionPlace.objects.bulk_create(to_create.values())
+            ProductionAccount.objects.filter(pk=existing[key].pk).update(released_at=None, released_by=None)
+    ProductionAccount.objects.bulk_create(to_create.values())
 
 
 @transaction.atomic
@@ -87,7 +87,7 @@ def apply_approved_release(by: Person, payload: Mapping[str, Any]) -> None:
 
 def _mark_released(connection: Connection, by: Person) -> None:
     accounts = get_target_accounts(connection)
-    unreleased = ProductionPlace.objects.filter(organisation_id=connection.organisation_id, released_at=None)
+    unreleased = ProductionAccount.objects.filter(organisation_id=connection.organisation_id, released_at=None)
     rows = list(unreleased.select_for_update().order_by("pk"))
     for row in [row for row in rows if any_account_matches(accounts, map(Account.from_json, row.accounts))]:
         row.released_at, row.released_by_id = timezone.now(), by.pk

@@ -14,7 +14,7 @@ from django.db.models import OuterRef, Subquery
 from apps.approvals.rules.matching import is_production
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
 from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Environment, EnvironmentConnection, ProductionPlace
+from apps.deployments.models import Environment, EnvironmentConnection, ProductionAccount
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
 from rollback_portal.sdk.account_identity.account import Account, any_account_matches
@@ -91,7 +91,7 @@ def _build_use(link: EnvironmentConnection) -> AccountUse:
 
 def _list_past_uses(organisation_id: Any) -> list[AccountUse]:
     """Return production's past uses that have not been released."""
-    past_uses = ProductionPlace.objects.filter(organisation_id=organisation_id, released_at=None).order_by(
+    past_uses = ProductionAccount.objects.filter(organisation_id=organisation_id, released_at=None).order_by(
         "since", "pk"
     )
     return [

@@ -30,7 +30,7 @@ def poll_now(environment: Environment) -> Environment:
 
 def poll_due() -> int:
     """Poll every environment that is due and return how many. Concurrent workers share the round."""
-    environments = poll_schedule.claim_due("look_at", POLL_INTERVAL)
+    environments = poll_schedule.claim_due("next_poll_at", POLL_INTERVAL)
     reports = poll_schedule.fetch_reports(environments, fetch_live_report)
     unchanged = {
         environment.pk: report for environment, report in reports if report and is_report_unchanged(environment, report)
@@ -46,7 +46,7 @@ def poll_due() -> int:
 def handle_webhook(sender: Any, *, connection: Connection, **_: Any) -> None:
     """Make the connection's environments due for a poll, in the transaction that accepts the webhook."""
     environments = Environment.objects.filter(connections__role="hosting", connections__connection=connection)
-    Environment.objects.filter(pk__in=environments.values("pk")).update(look_at=None)
+    Environment.objects.filter(pk__in=environments.values("pk")).update(next_poll_at=None)
 
 
 def _save_report(environment: Environment, report: HostReport) -> None:

@@ -58,8 +58,8 @@ def record_went_live(
             **get_event_details(deployment),
         )
     _set_pin(environment, deployment if pinned else None, by=by, now=now, rollback=rollback)
-    environment.look_at = None  # poll the provider immediately
-    environment.save(update_fields=["look_at"])
+    environment.next_poll_at = None  # poll the provider immediately
+    environment.save(update_fields=["next_poll_at"])
     return environment
 
 
@@ -100,22 +100,22 @@ def set_live(environment: Environment, deployment: Deployment, *, since: datetim
     Clears the deployment's rolled-back mark, since putting it live again overrides that decision.
     """
     environment.live, environment.live_since = deployment, since
-    environment.live_by, environment.live_seen_at = source, timezone.now()
+    environment.live_source, environment.live_seen_at = source, timezone.now()
     environment.desired, environment.stuck_reason = None, ""  # the host reports it again if it still applies
-    environment.save(update_fields=["live", "live_since", "live_by", "live_seen_at", "desired", "stuck_reason"])
-    deployment.served_at, deployment.taken_back_by = deployment.served_at or since, ""
+    environment.save(update_fields=["live", "live_since", "live_source", "live_seen_at", "desired", "stuck_reason"])
+    deployment.served_at, deployment.rolled_back_by = deployment.served_at or since, ""
     deployment.went_live_at = since
-    deployment.save(update_fields=["served_at", "went_live_at", "taken_back_by"])
+    deployment.save(update_fields=["served_at", "went_live_at", "rolled_back_by"])
 
 
 def mark_rolled_back(previous: Deployment, target: Deployment, *, by: str) -> None:
     """Mark the previously live release, and all releases between it and the target, as rolled back by `by`."""
     is_after_target = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=previous.deployed_at)
-    rolled_back = target.environment.deployments.filter(Q(pk=previous.pk) | is_after_target, taken_back_by="").exclude(
+    rolled_back = target.environment.deployments.filter(Q(pk=previous.pk) | is_after_target, rolled_back_by="").exclude(
         pk=target.pk
     )
     local_now = timezone.now().astimezone(ZoneInfo(target.organisation.time_zone))
-    rolled_back.update(taken_back_by=f"{by} on {local_now:%-d %b, %H:%M %Z}")
+    rolled_back.update(rolled_back_by=f"{by} on {local_now:%-d %b, %H:%M %Z}")
 
 
 def format_run_label(rollback: Any) -> str:
@@ -136,8 +136,8 @@ def get_event_details(deployment: Deployment) -> dict[str, Any]:
 
 def _clear_rolled_back_marks(environment: Environment, rollback: Any) -> None:
     """Clear the rolled-back mark from every release that the run had marked, because the run was undone."""
-    marked = environment.deployments.filter(taken_back_by__startswith=format_run_label(rollback))
-    marked.update(taken_back_by="")
+    marked = environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback))
+    marked.update(rolled_back_by="")
 
 
 def _set_pin(

@@ -47,7 +47,7 @@ class LiveStatus:
 
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
     """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
-    now, host_report, live = now or timezone.now(), environment.host_says, environment.live
+    now, host_report, live = now or timezone.now(), environment.host_report, environment.live
     host_name = str(host_report.get("host") or "Hosting provider")
     source_labels = {
         SOURCE_HOST: host_name,
@@ -61,10 +61,10 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
     return LiveStatus(
         release=live,
         since=environment.live_since,
-        source=source_labels.get(environment.live_by, "") if live else "",
+        source=source_labels.get(environment.live_source, "") if live else "",
         seen_at=seen_at,
         is_current=bool(
-            seen_at and environment.live_by != SOURCE_REGISTRATION and is_recent(seen_at, now, MAX_CURRENT_AGE)
+            seen_at and environment.live_source != SOURCE_REGISTRATION and is_recent(seen_at, now, MAX_CURRENT_AGE)
         ),
         percent=percent if percent != 100 else None,
         warnings=tuple(_list_warnings(environment, host_name, now)),
@@ -73,7 +73,7 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
 
 def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
     """Return warnings if the hosting provider's report is missing or unclear, or the public URL contradicts it."""
-    host_report, live = environment.host_says, environment.live
+    host_report, live = environment.host_report, environment.live
     warnings = []
     if host_report.get("problem"):
         warnings.append(f"Could not query {host_name}: {host_report['problem']}")
@@ -81,7 +81,7 @@ def _list_warnings(environment: Environment, host_name: str, now: datetime) -> l
         warnings.append(f"{host_name} reports different releases on different domains.")
     elif host_report and not host_report.get("live"):
         warnings.append(f"{host_name} did not report a live release.")
-    url_report = environment.address_says
+    url_report = environment.url_report
     reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
     has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
     if (

@@ -77,14 +77,14 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     is_after_last_change = _is_seen_in_future(locked_env) and locked_env.live_seen_at == environment.live_seen_at
     if locked_env.live_seen_at and report.requested_at < locked_env.live_seen_at and not is_after_last_change:
         return locked_env
-    if not report.problem or not locked_env.host_says:
+    if not report.problem or not locked_env.host_report:
         manual_promotion = report.live.by_hand if report.live and get_active_pin(locked_env) is None else None
-        locked_env.host_says = serialize_host_report(report) | {
-            "by_hand": locked_env.host_says.get("by_hand") if manual_promotion is None else manual_promotion
+        locked_env.host_report = serialize_host_report(report) | {
+            "by_hand": locked_env.host_report.get("by_hand") if manual_promotion is None else manual_promotion
         }
     else:  # keep the last report and its age, and add the error
-        locked_env.host_says = {**locked_env.host_says, "problem": report.problem[:500]}
-    locked_env.save(update_fields=["host_says"])
+        locked_env.host_report = {**locked_env.host_report, "problem": report.problem[:500]}
+    locked_env.save(update_fields=["host_report"])
     if report.problem or report.live is None:
         return locked_env
     was_stuck, moving_to = locked_env.stuck_release, report.live.moving_to
@@ -158,13 +158,13 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     `environment.open_pins` must be prefetched. Always returns False while a pin is open, so that every report is
     processed in full.
     """
-    stored_report = environment.host_says
+    stored_report = environment.host_report
     if (
         report.problem
         or report.live is None
         or report.pinned
         or environment.open_pins  # type: ignore[attr-defined]
-        or environment.live_by != SOURCE_HOST
+        or environment.live_source != SOURCE_HOST
     ):
         return False
     if _is_seen_in_future(environment):
@@ -219,7 +219,7 @@ def apply_url_reports(reports: Sequence[VersionReport]) -> None:
 
 def apply_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
     """Store the version reported by the public URL. It sets the live release only without a hosting provider."""
-    stored_report = environment.address_says
+    stored_report = environment.url_report
     if stored_report.get("version") != version or not is_recent(
         datetime.fromisoformat(stored_report["at"]), observed_at, MIN_OBSERVATION_INTERVAL
     ):
@@ -229,8 +229,10 @@ def apply_url_report(environment: Environment, version: str, observed_at: dateti
 def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
     """Return True if the URL reported this version before and the repeat changes nothing."""
     live = environment.live
-    already_applied = environment.live_by == SOURCE_PUBLIC_URL and live is not None and matches_version(live, version)
-    return environment.address_says.get("version") == version and (
+    already_applied = (
+        environment.live_source == SOURCE_PUBLIC_URL and live is not None and matches_version(live, version)
+    )
+    return environment.url_report.get("version") == version and (
         already_applied or get_hosting_connection(environment) is not None
     )
 
@@ -260,10 +262,10 @@ def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
 @transaction.atomic
 def _store_url_report(environment: Environment, version: str, observed_at: datetime) -> None:
     """Store the reported version. Without a hosting provider, a repeated report also sets the live release."""
-    previous_report = environment.address_says
+    previous_report = environment.url_report
     locked_env = lock_environment(environment)
-    locked_env.address_says = {"version": version, "at": observed_at.isoformat()}
-    locked_env.save(update_fields=["address_says"])
+    locked_env.url_report = {"version": version, "at": observed_at.isoformat()}
+    locked_env.save(update_fields=["url_report"])
     # Require two sightings, to rule out one stray server.
     if get_hosting_connection(locked_env) or not version or previous_report.get("version") != version:
         return
@@ -305,7 +307,7 @@ def matches_version(deployment: Deployment, reported_version: str) -> bool:
 
 def has_fresh_host_report(environment: Environment) -> bool:
     """Return True if the hosting provider recently reported the live release, which overrides registrations."""
-    report = environment.host_says
+    report = environment.host_report
     if not report.get("live") or report.get("problem") or get_hosting_connection(environment) is None:
         return False
     return is_recent(datetime.fromisoformat(report["at"]), timezone.now(), MAX_HOST_REPORT_AGE)
@@ -343,8 +345,8 @@ def _apply_live_release(
     """
     previous = environment.live
     if previous and previous.pk == deployment.pk:
-        environment.live_by, environment.live_seen_at = by, observed_at
-        environment.save(update_fields=["live_by", "live_seen_at"])
+        environment.live_source, environment.live_seen_at = by, observed_at
+        environment.save(update_fields=["live_source", "live_seen_at"])
         return environment
     cause = _cause_of(environment, deployment)
     run = cause.rollback
@@ -379,8 +381,8 @@ def _apply_external_change(
     if previous and deployment.deployed_at < previous.deployed_at:
         if went_back:
             mark_rolled_back(previous, deployment, by=actor_label)
-    elif rolled_back_by := deployment.taken_back_by:
-        environment.deployments.filter(taken_back_by=rolled_back_by).update(taken_back_by="")
+    elif rolled_back_by := deployment.rolled_back_by:
+        environment.deployments.filter(rolled_back_by=rolled_back_by).update(rolled_back_by="")
 
 
 def get_or_create_release(
@@ -399,7 +401,7 @@ def get_or_create_release(
         author=hosted.author[:200] if hosted else "",
         summary=hosted.message.partition("\n")[0][:300] if hosted else "",
         deployed_at=(hosted.created_at if hosted else None) or observed_at,
-        found=True,
+        discovered=True,
     )
 
 
@@ -429,7 +431,7 @@ def _sync_pin(environment: Environment, holds: bool, report: HostReport) -> None
         pin.save(update_fields=["holds"])
         if holds or held_before:
             _record_pin_event(environment, pin)
-    elif pin and not pin_is_live and (holds or not (live and live.taken_back_by)):  # manual rollback or roll-forward
+    elif pin and not pin_is_live and (holds or not (live and live.rolled_back_by)):  # manual rollback or roll-forward
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment))

@@ -37,7 +37,7 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
     pin = get_active_pin(environment) if "" in registered_commits else None
     if pin is None or not is_same_version(pin.deployment.version, version):
         return False
-    return releases.exclude(taken_back_by="").exists()
+    return releases.exclude(rolled_back_by="").exists()
 
 
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:
@@ -52,7 +52,7 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
 def find_rolled_back(environment: Environment, version: str, commit: str) -> Deployment | None:
     """Return a rolled-back release that `version` and `commit` may refer to."""
     live_commit = environment.live.commit if environment.live else ""
-    for release in environment.deployments.exclude(taken_back_by=""):
+    for release in environment.deployments.exclude(rolled_back_by=""):
         if commit and release.commit and not is_same_commit(release.commit, commit):
             continue
         if is_same_version(release.version, version):

@@ -14,7 +14,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
@@ -37,7 +37,7 @@ CONTENT_FIELDS = ("pin", "version", "root_cause", "evidence")
 @transaction.atomic
 def request_redeployment(
     environment: Environment, *, by: Person, version: str, root_cause: str, evidence: str
-) -> Question:
+) -> ApprovalRequest:
     """Request approval to deploy `version` after a rollback, and return the approval request.
 
     `evidence` describes the fix and the added tests. Raises `ForbiddenError`, `InvalidInputError`, or
@@ -80,7 +80,7 @@ def request_redeployment(
     return approval_request
 
 
-def on_granted(approval_request: Question, by: Person | System) -> None:
+def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Log the approval in the audit log. The gate reads the decision from the approval request itself."""
     pin = Pin.objects.select_related("environment__service").get(pk=approval_request.subject_id)
     content = _get_verified_content(approval_request) or {}
@@ -136,12 +136,12 @@ def get_rolled_back_reason(environment: Environment, version: str, commit: str =
     if rolled_back is None:
         return ""
     return (
-        f"{version} was rolled back by {rolled_back.taken_back_by}. Release the fix as a new version, or mark "
+        f"{version} was rolled back by {rolled_back.rolled_back_by}. Release the fix as a new version, or mark "
         f"{version} as known good again with a reason."
     )
 
 
-def list_requests(environment: Environment) -> list[tuple[Question, Mapping[str, str]]]:
+def list_requests(environment: Environment) -> list[tuple[ApprovalRequest, Mapping[str, str]]]:
     """Return the approval requests for the environment's open pin with their content, latest first."""
     pin = get_active_pin(environment)
     pairs = (
@@ -155,13 +155,13 @@ def list_requests(environment: Environment) -> list[tuple[Question, Mapping[str,
 def list_root_causes(rollback_ids: Iterable[Any]) -> list[Mapping[str, str]]:
     """Return the `root_cause` and `evidence` submitted after these rollbacks, oldest first."""
     pin_ids = [str(pin_id) for pin_id in Pin.objects.filter(rollback_id__in=rollback_ids).values_list("pk", flat=True)]
-    pin_requests = Question.objects.filter(kind=APPROVAL_KIND, subject_kind="pin", subject_id__in=pin_ids).order_by(
-        "asked_at"
-    )
+    pin_requests = ApprovalRequest.objects.filter(
+        kind=APPROVAL_KIND, subject_kind="pin", subject_id__in=pin_ids
+    ).order_by("requested_at")
     return [content for approval_request in pin_requests if (content := _get_verified_content(approval_request))]
 
 
-def list_facts(approval_request: Question) -> list[Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: what broke, how it was fixed, and the effect of approving."""
     content = _get_verified_content(approval_request) or {}
     pin = Pin.objects.select_related("deployment", "environment__service").get(pk=approval_request.subject_id)
@@ -201,19 +201,19 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
     return pin
 
 
-def _list_pin_requests(pin: Pin) -> list[Question]:
-    rows = Question.objects.filter(
+def _list_pin_requests(pin: Pin) -> list[ApprovalRequest]:
+    rows = ApprovalRequest.objects.filter(
         organisation_id=pin.organisation_id, kind=APPROVAL_KIND, subject_kind="pin", subject_id=str(pin.pk)
     )
-    return list(rows.select_related("requester").order_by("-asked_at"))
+    return list(rows.select_related("requester").order_by("-requested_at"))
 
 
-def _is_for_version(approval_request: Question, version: str) -> bool:
+def _is_for_version(approval_request: ApprovalRequest, version: str) -> bool:
     content = _get_verified_content(approval_request)
     return content is not None and is_same_version(content["version"], version)
 
 
-def _covers(approval_request: Question, version: str, commit: str) -> bool:
+def _covers(approval_request: ApprovalRequest, version: str, commit: str) -> bool:
     """Return whether the approval request names this version or this commit."""
     content = _get_verified_content(approval_request)
     if content is None:
@@ -221,7 +221,7 @@ def _covers(approval_request: Question, version: str, commit: str) -> bool:
     return is_same_version(content["version"], version) or identity.is_sha_of(content["version"], commit)
 
 
-def _get_verified_content(approval_request: Question) -> dict[str, str] | None:
+def _get_verified_content(approval_request: ApprovalRequest) -> dict[str, str] | None:
     """Load the request's content from the audit log. Return None if it does not match the content hash."""
     request_event = Event.objects.filter(
         organisation_id=approval_request.organisation_id,

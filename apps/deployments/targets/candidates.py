@@ -75,7 +75,7 @@ def list_targets(environment: Environment, before: datetime | None = None, *, qu
     newest_first = environment.deployments.order_by("-deployed_at", "-pk")
     selection = Q(pk__in=newest_first.values("pk")[:MAX_RECENT_TARGETS])
     if before is not None:
-        earlier_good = newest_first.filter(good=True, taken_back_by="", deployed_at__lt=before)
+        earlier_good = newest_first.filter(good=True, rolled_back_by="", deployed_at__lt=before)
         selection |= Q(pk__in=earlier_good.values("pk")[:MAX_EARLIER_GOOD_TARGETS])
     return [
         _build_target(deployment, environment, FitnessContext(before, host_report))
@@ -114,7 +114,7 @@ def resolve_target(
 def explain_no_target(environment: Environment) -> str:
     """Explain that there is no default target, naming the latest good release that was rolled back. One query."""
     rolled_back = (
-        environment.deployments.filter(good=True).exclude(taken_back_by="").order_by("-deployed_at", "-pk").first()
+        environment.deployments.filter(good=True).exclude(rolled_back_by="").order_by("-deployed_at", "-pk").first()
     )
     detail = f" {describe_rolled_back(rolled_back)}" if rolled_back else ""
     return f"No earlier known good deployment found.{detail}"
@@ -122,7 +122,7 @@ def explain_no_target(environment: Environment) -> str:
 
 def describe_rolled_back(deployment: Deployment) -> str:
     """Return a sentence naming the rollback that reverted the deployment, or ""."""
-    actor = deployment.taken_back_by
+    actor = deployment.rolled_back_by
     return f"{deployment.version} was rolled back by {actor}." if actor else ""
 
 

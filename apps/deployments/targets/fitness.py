@@ -39,8 +39,11 @@ def run_fitness_tests(deployment: Deployment, context: FitnessContext) -> tuple[
 
 
 def _check_marked_good(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
-    if deployment.taken_back_by:
-        return False, f"Rolled back by {deployment.taken_back_by} and not marked as known good since."
+    if deployment.rolled_back_by:
+        return (
+            False,
+            f"Rolled back by {deployment.rolled_back_by} and not marked as known good since.",
+        )
     if deployment.good is None:
         return None, "Not marked as known good."
     return (

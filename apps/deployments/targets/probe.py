@@ -32,7 +32,7 @@ def probe_targets(environment: Environment, *, within_seconds: float = TIMEOUT_S
 def probe_due_environments() -> int:
     """Probe environments not probed for five minutes and return the count. Concurrent workers share the work."""
     probed_count = 0
-    while environments := poll_schedule.claim_due("targets_at", PROBE_INTERVAL):
+    while environments := poll_schedule.claim_due("next_targets_poll_at", PROBE_INTERVAL):
         poll_schedule.save_each(
             poll_schedule.fetch_reports(environments, FETCH_HOST_REPORT), _store_results_and_variables
         )

@@ -40,7 +40,7 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     first_live_at = Coalesce("served_at", "deployed_at")  # if it went live again later, use its first time
     when_live_by_cutoff = When(went_live_at__lte=cutoff, then="went_live_at")
     deployments = environment.deployments.annotate(live_at=Case(when_live_by_cutoff, default=first_live_at))
-    if environment.live_by == SOURCE_HOST:
+    if environment.live_source == SOURCE_HOST:
         deployments = deployments.exclude(served_at=None)  # a build that never served broke nothing
     newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[: MAX_SUSPECTS * 2])
     earlier = [deployment for deployment in newest_first if deployment.live_at <= started_at]

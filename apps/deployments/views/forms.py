@@ -109,7 +109,7 @@ class EditServiceForm(ServiceForm):
         initial["parts"] = service_description.list_components(service)
         initial["dependencies"] = [
             service_description.DependencySpec(
-                dependency.purpose, dependency.name, dependency.own, dependency.status_url
+                dependency.purpose, dependency.name, dependency.internal_service, dependency.status_url
             )
             for dependency in service_description.list_dependencies(service, person)
         ]

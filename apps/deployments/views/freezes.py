@@ -12,7 +12,7 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import can_see
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
 from apps.deployments import lifecycle, permissions
 from apps.deployments.freezes.blocked_runs import (
@@ -37,7 +37,7 @@ class FreezeRow:
 
     freeze: Freeze
     scope_label: str
-    approval_request: Question | None
+    approval_request: ApprovalRequest | None
     vote_permission: PermissionResult | None
     held_runs: list[BlockedWork]
     resuming_runs: list[BlockedWork]
@@ -51,7 +51,7 @@ def freeze_list(request: Request) -> HttpResponse:
     if form.is_valid() and form.create():
         return redirect("deployments:freezes")
     visible_freezes = Freeze.objects.visible_to(request.person).select_related(
-        "service", "environment__service", "created_by", "lifted_by", "question__requester"
+        "service", "environment__service", "created_by", "lifted_by", "approval_request__requester"
     )
     active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
     held_runs = (
@@ -88,7 +88,9 @@ def request_lift(request: Request, freeze_id: str) -> HttpResponse:
 def _build_row(
     request: Request, freeze: Freeze, all_held_runs: list[BlockedWork], active_freezes: list[Freeze]
 ) -> FreezeRow:
-    approval_request = freeze.question if freeze.question and freeze.question.state == "open" else None
+    approval_request = (
+        freeze.approval_request if freeze.approval_request and freeze.approval_request.state == "open" else None
+    )
     vote_permission = may_vote(request.person, approval_request, now=database_now()) if approval_request else None
     held_runs = filter_blocked_by(freeze, all_held_runs)
     resuming_runs = list_resuming_work(freeze, all_held_runs, active_freezes)
@@ -96,5 +98,5 @@ def _build_row(
 
 
 def _get_freeze_or_404(request: Request, freeze_id: str) -> Freeze:
-    visible_freezes = Freeze.objects.visible_to(request.person).select_related("question")
+    visible_freezes = Freeze.objects.visible_to(request.person).select_related("approval_request")
     return get_object_or_404(visible_freezes, pk=freeze_id)

@@ -9,7 +9,7 @@ from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
 from apps.deployments.models import Environment
 from apps.deployments.production.live_release import get_active_pin
@@ -31,7 +31,7 @@ class RedeploymentForm(forms.Form):
         help_text="Describe the fix and the tests you added. Include links or ticket numbers.",
     )
 
-    def request_approval(self, environment: Environment, by: Person) -> Question | None:
+    def request_approval(self, environment: Environment, by: Person) -> ApprovalRequest | None:
         """Create the approval request, or add the errors to the form and return None."""
         return call_with_form_errors(
             self, lambda: redeployment.request_redeployment(environment, by=by, **self.cleaned_data)

@@ -13,7 +13,7 @@ from apps.accounts import rest_api
 from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.deployments import permissions, reservations
-from apps.deployments.models import Environment, Occupancy, ReleaseWindow
+from apps.deployments.models import Environment, ReleaseWindow, Reservation
 from apps.deployments.releases.windows import cancel_window, list_windows, plan_window
 from apps.deployments.views.reservation_forms import ReservationForm, WindowForm
 from apps.providers.views.forms import call_with_form_errors
@@ -37,7 +37,7 @@ def reserve_environment(request: Request, slug: str, name: str) -> HttpResponse:
 @require_POST
 def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
     """End a reservation so that others can use the environment."""
-    reservation = rest_api.get_or_404(Occupancy.objects.select_related("environment__service"), request, pk=taken_id)
+    reservation = rest_api.get_or_404(Reservation.objects.select_related("environment__service"), request, pk=taken_id)
     reservations.release(reservation, by=request.person)
     messages.success(request, f"Released the reservation on {reservation.environment}.")
     return redirect("deployments:service", reservation.environment.service.slug)

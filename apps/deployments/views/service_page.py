@@ -13,7 +13,7 @@ from django.utils.dateparse import parse_datetime
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
-from apps.deployments.models import Environment, Freeze, Occupancy, Pin, ReleaseWindow, Service
+from apps.deployments.models import Environment, Freeze, Pin, ReleaseWindow, Reservation, Service
 from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
 from apps.deployments.production.live_status import LiveStatus, get_live_status
 from apps.deployments.production.traffic import TrafficSlot, get_traffic_slots
@@ -53,7 +53,7 @@ class EnvironmentPanel:
     history: Sequence[HistoryRow]
     live_status: LiveStatus
     traffic_slots: Sequence[TrafficSlot] = ()
-    reservation: Occupancy | None = None
+    reservation: Reservation | None = None
     window: ReleaseWindow | None = None  # the open window, or the next
     production_links: Sequence[tuple[str, AccountUse]] = ()  # non-production connections that act on production
     shared_holds: Sequence[SharedAccountBlock] = ()  # frozen elsewhere but acted on from here
@@ -157,7 +157,7 @@ def get_traffic_split(environment: Environment) -> list[TrafficSlot]:
 
 
 def _build_panel(
-    environment: Any, freezes: Sequence[Freeze], reservation: Occupancy | None, window: ReleaseWindow | None
+    environment: Any, freezes: Sequence[Freeze], reservation: Reservation | None, window: ReleaseWindow | None
 ) -> EnvironmentPanel:
     targets = list_targets(environment, query_host=False)
     return EnvironmentPanel(
@@ -191,7 +191,7 @@ def get_current_host_report(environment: Any) -> Mapping[str, Any]:
 
     `environment.open_pins` must be prefetched.
     """
-    report = environment.host_says
+    report = environment.host_report
     reported_at = parse_datetime(report["at"]) if report else None
     change_times = [
         timestamp for timestamp in (environment.live_since, *(pin.since for pin in environment.open_pins)) if timestamp

@@ -92,7 +92,9 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
         "service": service,
         "components": service_description.list_components(service),
         "dependencies": service_description.list_dependencies(service, request.person),
-        "dependents": Service.objects.visible_to(request.person).filter(dependencies__own=service).distinct(),
+        "dependents": Service.objects.visible_to(request.person)
+        .filter(dependencies__internal_service=service)
+        .distinct(),
         "panels": build_environment_panels(
             service, get_visibility(request.person), permissions.get_release_visibility(request.person)
         ),

@@ -12,12 +12,12 @@ from apps.accounts.bulk_import import api as import_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.deployments.models import Part, Service
+from apps.deployments.models import Service, ServiceComponent
 from apps.incidents import terms
 from apps.incidents.affected import mark_affected
 from apps.incidents.api.serializers import as_json
 from apps.incidents.client_import import CLIENT_IMPORT
-from apps.incidents.models import Client, Incident, SeverityMeaning
+from apps.incidents.models import Client, Incident, SeverityDefinition
 from apps.incidents.permissions import can_see_internal
 
 router = Router(tags=["incidents"])
@@ -99,9 +99,9 @@ def set_affected(request: Request, id: str, body: Marks) -> dict[str, Any]:
     )
 
 
-def resolve_components(request: Request, service: Service, names: Sequence[str]) -> list[Part]:
+def resolve_components(request: Request, service: Service, names: Sequence[str]) -> list[ServiceComponent]:
     """Look up a service's components by name. Raises `InvalidInputError` (`unknown_reference`)."""
-    components = Part.objects.filter(service=service)
+    components = ServiceComponent.objects.filter(service=service)
     return [rest_api.resolve_reference(components, request, "parts", name=name) for name in dict.fromkeys(names)]
 
 
@@ -116,7 +116,7 @@ def resolve_clients(request: Request, names: Sequence[str]) -> list[Client]:
     ]
 
 
-def _serialize_severity(definition: SeverityMeaning) -> dict[str, Any]:
+def _serialize_severity(definition: SeverityDefinition) -> dict[str, Any]:
     field_names = ("severity", "name", "meaning", "respond_minutes")
     return {name: getattr(definition, name) for name in field_names}
 

@@ -13,7 +13,7 @@ from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment
 from apps.deployments.overview import ProductionSummary, get_production_environments, summarize_environments
 from apps.incidents.health import Health, get_health_by_environment
@@ -169,12 +169,12 @@ def _load_production_rows(organisation_id: UUID, environment_ids: Sequence[UUID]
 def _get_approvals_digest(organisation_id: UUID, visibility: Visibility) -> str:
     """Return a string that changes when an approval request is created, voted on or decided. One query."""
     open_requests = filter_by_visibility(
-        Question.objects.filter(organisation_id=organisation_id, state="open"), visibility
+        ApprovalRequest.objects.filter(organisation_id=organisation_id, state="open"), visibility
     )
     totals = open_requests.aggregate(
         count=Count("pk", distinct=True),
         votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
-        newest=Max("asked_at"),
+        newest=Max("requested_at"),
     )
     latest_at = totals["newest"]
     return f"{totals['count']}-{totals['votes']}-{latest_at.timestamp() if latest_at else 0:.0f}"

@@ -20,11 +20,11 @@ def build_context(incident: Incident, person: Person | None = None, *, oldest_fi
         "situation": build_situation(incident, person),
         "incident": incident,
         "rollbacks": list(
-            incident.rollbacks.select_related("question", "requester")
+            incident.rollbacks.select_related("approval_request", "requester")
             .prefetch_related("stages")
             .order_by("-proposed_at")
         ),
-        "checklists": list(incident.checklists.prefetch_related("items__ticks__person")),
+        "checklists": list(incident.checklists.prefetch_related("items__completions__person")),
         "entries": entries,
         "has_earlier": has_earlier,
         "oldest_first": oldest_first,

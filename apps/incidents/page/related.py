@@ -42,15 +42,20 @@ def get_related_info(incident: Incident, person: Person) -> RelatedInfo:
     active_incidents = (
         Incident.objects.visible_to(person)
         .active()
-        .filter(service__in=[dependency.own_id for dependency in dependencies if dependency.own_id])
+        .filter(
+            service__in=[
+                dependency.internal_service_id for dependency in dependencies if dependency.internal_service_id
+            ]
+        )
     )
     for other_incident in active_incidents.exclude(pk=incident.pk).order_by("severity"):
         incidents_by_service[other_incident.service_id].append(other_incident)
-    dependents = Service.objects.visible_to(person).filter(dependencies__own=incident.service_id)
+    dependents = Service.objects.visible_to(person).filter(dependencies__internal_service=incident.service_id)
     return RelatedInfo(
         on_call=list_on_call(incident.organisation_id),
         dependencies=[
-            DependencyStatus(dependency, incidents_by_service.get(dependency.own_id, [])) for dependency in dependencies
+            DependencyStatus(dependency, incidents_by_service.get(dependency.internal_service_id, []))
+            for dependency in dependencies
         ],
         dependents=list(dependents.distinct().order_by("name")),
     )

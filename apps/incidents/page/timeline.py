@@ -188,7 +188,7 @@ def _build_entries(
         source_note = notes.pop(event.subject_id, None) if event.subject_kind == "note" else None
         if source_note is None:
             entries.append(build_entry(event))
-        elif source_note.recalled:
+        elif source_note.backdated:
             notes[event.subject_id] = source_note  # added below, at its own time
         else:
             entries.append(replace(build_entry(event), note=source_note.text, source_note=source_note))
@@ -207,7 +207,7 @@ def _load_notes(
 ) -> dict[str, Note]:
     """Return the notes of these events, and backdated notes in the same time range, by id. Two queries."""
     note_ids = [event.subject_id for event in events if event.subject_kind == "note"]
-    backdated_in_range = Q(recalled=True)
+    backdated_in_range = Q(backdated=True)
     if events and not is_first_page:
         backdated_in_range &= Q(occurred_at__lt=events[0].occurred_at)
     if events and not is_last_page:

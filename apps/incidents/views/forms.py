@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
-from apps.deployments.models import Environment, Part
+from apps.deployments.models import Environment, ServiceComponent
 from apps.incidents import terms
 from apps.incidents.models import Client, Incident, Severity
 from apps.incidents.page.timeline import FILTER_GROUPS, TimelineFilter
@@ -44,7 +44,10 @@ class DeclareForm(forms.Form):
         help_text="Approval rules may require additional approvers for a rollback.",
     )
     parts = forms.ModelMultipleChoiceField(
-        label="Affected components", required=False, queryset=Part.objects.none(), widget=forms.CheckboxSelectMultiple
+        label="Affected components",
+        required=False,
+        queryset=ServiceComponent.objects.none(),
+        widget=forms.CheckboxSelectMultiple,
     )
 
     def __init__(self, *args: Any, person: Person, environment_id: str | None = None, **kwargs: Any) -> None:
@@ -63,7 +66,7 @@ class DeclareForm(forms.Form):
         self.fields["environment"].initial = selected
         components_field = self.fields["parts"]
         assert isinstance(components_field, forms.ModelMultipleChoiceField)
-        components_field.queryset = Part.objects.filter(
+        components_field.queryset = ServiceComponent.objects.filter(
             service=selected.service_id if selected else None, retired=False
         )
 
@@ -169,7 +172,7 @@ class AffectedForm(forms.Form):
     parts = forms.ModelMultipleChoiceField(
         label="Components",
         required=False,
-        queryset=Part.objects.none(),
+        queryset=ServiceComponent.objects.none(),
         widget=forms.CheckboxSelectMultiple,
         help_text="Shown on the status page.",
     )
@@ -182,14 +185,14 @@ class AffectedForm(forms.Form):
     )
 
     def __init__(self, data: Any = None, *, incident: Incident, auto_id: str = "id_%s") -> None:
-        marked_ids = [(mark.part_id, mark.client_id) for mark in incident.affected.all()]
+        marked_ids = [(mark.component_id, mark.client_id) for mark in incident.affected.all()]
         initial = {
             "parts": [component_id for component_id, _ in marked_ids if component_id],
             "clients": [client_id for _, client_id in marked_ids if client_id],
         }
         super().__init__(data, initial=initial, auto_id=auto_id)
         for name, options in {
-            "parts": Part.objects.filter(service_id=incident.service_id),
+            "parts": ServiceComponent.objects.filter(service_id=incident.service_id),
             "clients": Client.objects.filter(organisation_id=incident.organisation_id),
         }.items():
             field = self.fields[name]

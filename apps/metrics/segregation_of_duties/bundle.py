@@ -15,7 +15,7 @@ from django.http import HttpResponse
 
 from apps.accounts.models import AccessReview
 from apps.accounts.rest_api import as_csv
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import as_json as serialize_approval_request
 from apps.metrics.segregation_of_duties import report
 from apps.metrics.selection import Selection
@@ -95,12 +95,12 @@ def iter_rollback_files(rollback: Rollback) -> Iterator[tuple[str, Iterable[byte
     yield f"{folder}/log.txt", _iter_log_lines(rollback)
 
 
-def _list_approval_requests(rollback: Rollback) -> list[Question]:
+def _list_approval_requests(rollback: Rollback) -> list[ApprovalRequest]:
     """Return the approval requests for the rollback's start and for its individual steps."""
-    step_request_ids = rollback.steps.exclude(question=None).values("question")
-    queryset = Question.objects.filter(organisation=rollback.organisation_id)
-    matches = queryset.filter(pk=rollback.question_id) | queryset.filter(pk__in=step_request_ids)
-    return list(matches.select_related("requester").order_by("asked_at"))
+    step_request_ids = rollback.steps.exclude(approval_request=None).values("approval_request")
+    queryset = ApprovalRequest.objects.filter(organisation=rollback.organisation_id)
+    matches = queryset.filter(pk=rollback.approval_request_id) | queryset.filter(pk__in=step_request_ids)
+    return list(matches.select_related("requester").order_by("requested_at"))
 
 
 def _iter_log_lines(rollback: Rollback) -> Iterator[bytes]:

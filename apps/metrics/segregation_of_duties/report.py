@@ -26,7 +26,12 @@ LOADED_FIELDS = (
     *("organisation", "number", "state", "approved_at", "incident", "plan", "plan_hash"),
     *("requester__name", "service__slug", "environment__name"),
     *("revision__number", "revision__published_by__name", "revision__playbook__slug"),
-    *("question__rule", "question__asked_at", "question__break_glass", "question__beforehand"),
+    *(
+        "approval_request__rule",
+        "approval_request__requested_at",
+        "approval_request__break_glass",
+        "approval_request__pre_approval",
+    ),
 )
 RULE_EDIT_VERBS = {RULE_CHANGED.name: "changed", RULE_RETIRED.name: "retired"}
 RULE_EDIT_LOOKBACK = timedelta(days=1)
@@ -48,7 +53,7 @@ class Change:
     @property
     def rule(self) -> str:
         """The name of the rule that determined the required approvers."""
-        return str(self.rollback.question.rule.get("name", ""))
+        return str(self.rollback.approval_request.rule.get("name", ""))
 
     @property
     def published_by(self) -> str:
@@ -70,7 +75,7 @@ class Change:
         approver_names = {vote.person_id: vote.person.name for vote in self.votes}
         rule_editor_id = self.rule_change.actor_id if self.rule_change else None
         remarks = []
-        if self.rollback.question.break_glass_id is not None:
+        if self.rollback.approval_request.break_glass_id is not None:
             remarks.append(f"{self.rollback.requester.name} bypassed approval using break-glass")
         elif not self.votes:
             remarks.append("No approval was required")
@@ -106,7 +111,9 @@ def select_rollbacks(selection: Selection) -> QuerySet[Rollback]:
 
 def build_changes(organisation: Any, rollbacks: Iterable[Rollback]) -> list[Change]:
     """Return a `Change` for each rollback. One query for the rules and one for the votes in total."""
-    request_ids = {rollback: rollback.question.beforehand_id or rollback.question_id for rollback in rollbacks}
+    request_ids = {
+        rollback: rollback.approval_request.pre_approval_id or rollback.approval_request_id for rollback in rollbacks
+    }
     rule_events, votes = _list_rule_events(organisation), _get_approving_votes(request_ids.values())
     return [
         _build_change(rollback, tuple(votes[request_id]), rule_events) for rollback, request_id in request_ids.items()
@@ -149,16 +156,19 @@ def as_json(change: Change) -> dict[str, Any]:
 
 def _get_approving_votes(request_ids: Iterable[Any]) -> Mapping[Any, Sequence[Vote]]:
     """Return the approving votes by approval request id, in the order they were cast."""
-    votes = Vote.objects.filter(question__in=list(request_ids), decision="approve").select_related("person")
+    votes = Vote.objects.filter(approval_request__in=list(request_ids), decision="approve").select_related("person")
     votes_by_request: dict[Any, list[Vote]] = defaultdict(list)
-    for vote in votes.only("question", "role", "cast_at", "person__name").order_by("cast_at"):
-        votes_by_request[vote.question_id].append(vote)
+    for vote in votes.only("approval_request", "role", "cast_at", "person__name").order_by("cast_at"):
+        votes_by_request[vote.approval_request_id].append(vote)
     return votes_by_request
 
 
 def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequence[Event]) -> Change:
     """Build a `Change` with the rule edits that preceded the rollback's approval request."""
-    rule_name, requested_at = str(rollback.question.rule.get("name", "")), rollback.question.asked_at
+    rule_name, requested_at = (
+        str(rollback.approval_request.rule.get("name", "")),
+        rollback.approval_request.requested_at,
+    )
     earlier_events = [event for event in rule_events if event.occurred_at <= requested_at]
     same_rule_events = [event for event in earlier_events if event.details.get("name") == rule_name]
     recent_edits = [

@@ -219,7 +219,7 @@ def serialize_playbook(playbook: Playbook, drafts: Mapping[Any, Revision] | None
         "review_due_at": playbook.review_due_at,
         "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
         "retired_at": playbook.retired_at,
-        "retired_because": playbook.retired_because,
+        "retired_because": playbook.retirement_reason,
         "html_url": _build_html_url("playbook", playbook.slug),
     }
 

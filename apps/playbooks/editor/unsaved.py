@@ -8,12 +8,12 @@ from typing import Any
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.playbooks.models import Playbook, Unsaved
+from apps.playbooks.models import AutosavedForm, Playbook
 
 CONTROL_FIELDS = frozenset({"csrfmiddlewaretoken", "form_organisation", "deed", "more", "less"})
 
 
-def store(playbook: Playbook | None, page: str, form_data: Mapping[str, Any], *, by: Person) -> Unsaved:
+def store(playbook: Playbook | None, page: str, form_data: Mapping[str, Any], *, by: Person) -> AutosavedForm:
     """Store the submitted fields of one editor page, replacing any earlier autosave."""
     lists = (
         form_data.lists()
@@ -21,28 +21,28 @@ def store(playbook: Playbook | None, page: str, form_data: Mapping[str, Any], *,
         else ((name, [value]) for name, value in form_data.items())
     )
     fields = {name: _strip_nul(values) for name, values in lists if name not in CONTROL_FIELDS}
-    autosave, _ = Unsaved.objects.update_or_create(
-        organisation_id=by.organisation_id, playbook=playbook, person=by, place=page, defaults={"fields": fields}
+    autosave, _ = AutosavedForm.objects.update_or_create(
+        organisation_id=by.organisation_id, playbook=playbook, person=by, page=page, defaults={"fields": fields}
     )
     return autosave
 
 
-def find(playbook: Playbook | None, page: str, *, by: Person) -> Unsaved | None:
+def find(playbook: Playbook | None, page: str, *, by: Person) -> AutosavedForm | None:
     """Return the person's autosave for a page, or None."""
-    return Unsaved.objects.filter(playbook=playbook, place=page, person=by).first()
+    return AutosavedForm.objects.filter(playbook=playbook, page=page, person=by).first()
 
 
 def discard(playbook: Playbook | None, page: str, *, by: Person) -> None:
     """Delete the autosave for a page, once it is saved or no longer wanted."""
-    Unsaved.objects.filter(playbook=playbook, place=page, person=by).delete()
+    AutosavedForm.objects.filter(playbook=playbook, page=page, person=by).delete()
 
 
 def discard_all(person: Person) -> None:
     """Delete all of a person's autosaves."""
-    Unsaved.objects.filter(person=person).delete()
+    AutosavedForm.objects.filter(person=person).delete()
 
 
-def to_query_dict(autosave: Unsaved) -> QueryDict:
+def to_query_dict(autosave: AutosavedForm) -> QueryDict:
     """Return the autosaved fields as form data."""
     data = QueryDict(mutable=True)
     for name, values in autosave.fields.items():

@@ -60,7 +60,7 @@ class DocumentRow:
 def build_document_rows(document: Document, *, editable: bool) -> list[DocumentRow]:
     """Return the review rows of a document. Corrections are offered if it is `editable` and can be re-imported."""
     drafts = {revision.playbook.slug: revision for revision in document_import.list_drafts(document)}
-    entries = {entry["line"]: entry for entry in document.account["lines"]}
+    entries = {entry["line"]: entry for entry in document.import_report["lines"]}
     if not document_import.is_correctable(document):
         return _group_lines(list(read_source(bytes(document.original)).lines), entries, drafts)
     imported = document_import.reparse(document)

@@ -18,7 +18,7 @@ from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.editor import drafts, unsaved
 from apps.playbooks.editor.forms import DraftForm
 from apps.playbooks.file_format.schema import json_schema
-from apps.playbooks.models import Playbook, Revision, Unsaved
+from apps.playbooks.models import AutosavedForm, Playbook, Revision
 from apps.playbooks.review import get_open_requests
 from apps.playbooks.views import contexts
 from apps.timeline.exceptions import ApplicationError
@@ -180,7 +180,7 @@ def _render_editor(
     *,
     error: ApplicationError | None = None,
     status: int = 200,
-    autosave: Unsaved | None = None,
+    autosave: AutosavedForm | None = None,
 ) -> HttpResponse:
     context: dict[str, Any] = contexts.build_editor_context(playbook, form, content, request.person, error)
     return render(request, "playbooks/draft.html", {**context, "autosave": autosave}, status=status)

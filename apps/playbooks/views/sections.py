@@ -15,7 +15,7 @@ from apps.playbooks import permissions
 from apps.playbooks.editor import drafts, sections, unsaved
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.sections import EditorSection
-from apps.playbooks.models import Playbook, Unsaved
+from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text.problems import Problem
 from apps.timeline.exceptions import ApplicationError, NotFoundError
@@ -77,7 +77,7 @@ def _build_form(playbook: Playbook, section: EditorSection, data: QueryDict | No
 
 
 def _render_preview(
-    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, autosave: Unsaved
+    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, autosave: AutosavedForm
 ) -> HttpResponse:
     """Render the live preview for the current form input."""
     context = {

@@ -19,7 +19,7 @@ from apps.playbooks.editor import drafts, sections, step_actions, unsaved
 from apps.playbooks.editor.edit_text import update_step
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.models import Playbook, Unsaved
+from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text import reader
 from apps.timeline.exceptions import ApplicationError, NotFoundError
@@ -173,7 +173,7 @@ def _build_form(
 
 
 def _render_preview(
-    request: Request, playbook: Playbook, form: StepForm, content: str, position: int, autosave: Unsaved | None
+    request: Request, playbook: Playbook, form: StepForm, content: str, position: int, autosave: AutosavedForm | None
 ) -> HttpResponse:
     """Render the live preview for the current form input."""
     unsaved_content = _apply_form_input(form, content, position)

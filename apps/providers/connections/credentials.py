@@ -127,6 +127,6 @@ def load_config(connection: Connection) -> ConnectionConfig:
 
     Raises DecryptionError or EncryptionKeysError, both with a user-facing message.
     """
-    ciphertext = connection.sealed_credentials
+    ciphertext = connection.encrypted_credentials
     decrypted = decrypt(ciphertext, get_encryption_context(connection)) if ciphertext else {}
     return ConnectionConfig(connection.base_url, connection.settings, decrypted, connection.name)

@@ -45,7 +45,7 @@ def get_key_usage() -> KeyUsage:
     """Decrypt every secret to find which still need an older key. Read-only; raises EncryptionKeysError."""
     usage = KeyUsage()
     for connection in _get_encrypted_connections():
-        ciphertext, context = connection.sealed_credentials, credentials.get_encryption_context(connection)
+        ciphertext, context = connection.encrypted_credentials, credentials.get_encryption_context(connection)
         usage.add(credentials.get_key_status(ciphertext, context), _describe_connection(connection))
     for authenticator in ENCRYPTED_AUTHENTICATORS.select_related("user").order_by("pk"):
         usage.add(_get_worst_key_status(_iter_tokens(authenticator.data)), _describe_authenticator(authenticator))
@@ -71,10 +71,10 @@ def _reencrypt_connections(organisation: Organisation) -> int:
     Does not bump `Connection.version`, so existing approvals stay valid.
     """
     rows = _get_encrypted_connections().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
-    outdated = [row for row in rows if credentials.get_key_status(row.sealed_credentials) == OLDER_KEY]
+    outdated = [row for row in rows if credentials.get_key_status(row.encrypted_credentials) == OLDER_KEY]
     for connection in outdated:
-        connection.sealed_credentials = credentials.rotate(connection.sealed_credentials)
-        connection.save(update_fields=["sealed_credentials"])
+        connection.encrypted_credentials = credentials.rotate(connection.encrypted_credentials)
+        connection.save(update_fields=["encrypted_credentials"])
     if outdated:
         record_event(CREDENTIALS_REENCRYPTED, organisation, by=SYSTEM, count=len(outdated))
     return len(outdated)
@@ -91,7 +91,7 @@ def _reencrypt_authenticator(authenticator_id: Any) -> int:
 
 
 def _get_encrypted_connections() -> Any:
-    return Connection.objects.exclude(sealed_credentials="").select_related("organisation").order_by("pk")
+    return Connection.objects.exclude(encrypted_credentials="").select_related("organisation").order_by("pk")
 
 
 def _iter_tokens(value: Any) -> Iterator[str]:

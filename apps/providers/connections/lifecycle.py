@@ -58,7 +58,7 @@ def connect(
     validate.reject_shared_account(
         adapter, ConnectionConfig(connection.base_url, connection.settings, clean_credentials)
     )
-    connection.sealed_credentials = _encrypt_credentials(connection, clean_credentials)
+    connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
     _insert(connection)
     record_event(
         events.CREATED,
@@ -150,7 +150,7 @@ def remove(connection: Connection, *, by: Principal) -> None:
         now = timezone.now()
         # Rename the connection so that its name can be reused.
         connection.name = f"{connection.name[:80]} (removed {now:%Y-%m-%d %H:%M:%S})"
-        connection.sealed_credentials, connection.removed_at = "", now
+        connection.encrypted_credentials, connection.removed_at = "", now
         connection.version += 1
         connection.save()
 
@@ -167,7 +167,7 @@ def _store_credentials(
     validate.reject_shared_account(
         adapter, ConnectionConfig(connection.base_url, connection.settings, clean_credentials)
     )
-    connection.sealed_credentials = _encrypt_credentials(connection, clean_credentials)
+    connection.encrypted_credentials = _encrypt_credentials(connection, clean_credentials)
     connection.version += 1
     connection.checked_at, connection.check_ok, connection.findings = None, None, []
     connection.save()

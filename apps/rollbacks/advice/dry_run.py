@@ -146,7 +146,7 @@ def _get_rollback_target(incident: Incident, previous: Deployment | None) -> Dep
     if incident.resolved_at is None or previous is None:
         return candidates.resolve_target(incident.environment, None, before=incident.started_at)
     good_deployments = incident.environment.deployments.filter(
-        deployed_at__lt=previous.deployed_at, good=True, taken_back_by=""
+        deployed_at__lt=previous.deployed_at, good=True, rolled_back_by=""
     )
     if (target := good_deployments.order_by("-deployed_at").first()) is None:
         raise InvalidInputError("No rollback target found. No earlier release is marked as known good.")

@@ -36,7 +36,7 @@ from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidIn
 router = Router(tags=["rollbacks"])
 SERIALIZER_RELATIONS = (  # related objects that `as_json` reads
     *("service", "environment", "target", "previous", "requester"),
-    *("question", "plan", "revision__playbook", "incident"),
+    *("approval_request", "plan", "revision__playbook", "incident"),
 )
 
 
@@ -258,7 +258,7 @@ def require_published_revision(playbook: Playbook) -> Revision:
         )
     if playbook.retired_at:
         raise ApplicationError(
-            f"{playbook.name} is retired: {playbook.retired_because} Select another playbook.", code="retired"
+            f"{playbook.name} is retired: {playbook.retirement_reason} Select another playbook.", code="retired"
         )
     return playbook.published
 
@@ -291,7 +291,7 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
 
     Raises the same errors as an approval, listing everything that is missing. The proposal is then not saved.
     """
-    explanation = f"{rollback.question.rule['because']} Proposing this plan also starts the run"
+    explanation = f"{rollback.approval_request.rule['because']} Proposing this plan also starts the run"
     if rest_api.APPROVE not in request.token.scopes:
         raise ForbiddenError(
             f"{explanation}, which requires the approve scope. No proposal was created. Use a token with that "

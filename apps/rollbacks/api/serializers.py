@@ -66,10 +66,10 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "target": _serialize_deployment(rollback.target),
         "previous": _serialize_deployment(rollback.previous) if rollback.previous else None,
         "requester": rollback.requester.email,
-        "question": str(rollback.question_id),
+        "question": str(rollback.approval_request_id),
         "pause_requested": rollback.pause_requested,
-        "losses": rollback.question.losses,
-        "confirm": rollback.question.confirm,
+        "losses": rollback.approval_request.losses,
+        "confirm": rollback.approval_request.confirm,
         "findings": rollback.plan.findings,
         "schema": schema_compatibility.get_plan_verdict(plan),
         "airlocks": [_serialize_destructive_preview(preview) for preview in list_destructive_previews(plan)],
@@ -83,7 +83,7 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "standing": effects.as_json(effects.summarise_effects(steps)),
         "changes": [change.as_json() for change in get_changes(steps, plan)],
         "compensated": [step.position for step in steps if step.compensated],
-        "approvals": serialize_approval_status(rollback.question),
+        "approvals": serialize_approval_status(rollback.approval_request),
         "timings": {
             "proposed_at": rollback.proposed_at,
             "approved_at": rollback.approved_at,
@@ -133,10 +133,10 @@ def _serialize_step(step: Step) -> dict[str, Any]:
         "support": get_support_url(step),
         "started_at": step.started_at,
         "finished_at": step.finished_at,
-        "lamps": step.lamps,
+        "lamps": step.indicators,
         "counts": row_counts.serialize_counts(step.baseline) if step.kind == "check" else [],
         "agreement": step.agreement,
-        "approval": str(step.question_id) if step.question_id else None,
+        "approval": str(step.approval_request_id) if step.approval_request_id else None,
         "attempts": [_serialize_attempt(attempt) for attempt in step.attempts.all()],
     }
 
@@ -162,20 +162,23 @@ def _serialize_attempt(attempt: Attempt) -> dict[str, Any]:
 
 LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
-    "incident__title", "requester__name", "question__organisation", "question__title", "question__losses",
+    "incident__title", "requester__name",
+    "approval_request__organisation", "approval_request__title", "approval_request__losses",
 )  # fmt: skip
 
 
 def get_log_queryset(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Filter to the approved rollbacks and load the data that `serialize_log_row` needs."""
     rollbacks = rollbacks.filter(approved_at__isnull=False).only(*LOG_FIELDS)
-    rollbacks = rollbacks.select_related("service", "environment", "incident", "requester", "question")
+    rollbacks = rollbacks.select_related("service", "environment", "incident", "requester", "approval_request")
     # A pre-approved run has its approvals on the earlier request.
     # Not Coalesce: Postgres does not treat it as leakproof under row-level security, so it would not use an index.
     rollbacks = rollbacks.alias(
-        deciding_request=Case(When(question__beforehand=None, then="question"), default="question__beforehand")
+        deciding_request=Case(
+            When(approval_request__pre_approval=None, then="approval_request"), default="approval_request__pre_approval"
+        )
     )
-    votes = Vote.objects.filter(question=OuterRef("deciding_request"), decision="approve").order_by("cast_at")
+    votes = Vote.objects.filter(approval_request=OuterRef("deciding_request"), decision="approve").order_by("cast_at")
     return prefetch_loss_data(rollbacks).annotate(approvers=ArraySubquery(votes.values("person__name")))
 
 
@@ -189,9 +192,10 @@ def serialize_log_row(rollback: Any) -> dict[str, str]:
         "date": rollback.proposed_at.isoformat(),
         "environment": f"{rollback.service.slug} {rollback.environment.name}",
         "reason": rollback.incident.title,
-        "method": f"{rollback.question.title} ({rollback.get_state_display().lower()})",
+        "method": f"{rollback.approval_request.title} ({rollback.get_state_display().lower()})",
         "duration": duration,
-        "data_loss": "; ".join(get_losses(rollback)) or ("none" if rollback.question.losses else "none declared"),
+        "data_loss": "; ".join(get_losses(rollback))
+        or ("none" if rollback.approval_request.losses else "none declared"),
         "deployed_by": rollback.requester.name,
         "approved_by": ", ".join(rollback.approvers),
     }

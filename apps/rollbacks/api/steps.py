@@ -9,7 +9,7 @@ from ninja import Field, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.rollbacks import permissions
 from apps.rollbacks.api.rollbacks import find_internal_rollback, find_rollback_for_write, reload_rollback
 from apps.rollbacks.api.serializers import as_json
@@ -119,8 +119,8 @@ def create_adoption(request: Request, id: str, position: str, body: StepDeed) ->
     return adopt
 
 
-def _build_accepted_response(rollback: Rollback, outcome: Question | Step) -> Status:
-    approval_field = {"approval": str(outcome.pk)} if isinstance(outcome, Question) else {}
+def _build_accepted_response(rollback: Rollback, outcome: ApprovalRequest | Step) -> Status:
+    approval_field = {"approval": str(outcome.pk)} if isinstance(outcome, ApprovalRequest) else {}
     return Status(202, {**as_json(reload_rollback(rollback)), **approval_field})
 
 

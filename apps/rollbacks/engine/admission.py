@@ -66,7 +66,7 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
 def _get_cancellation_reason(run: Rollback) -> str:
     if lifecycle.is_stale(run):
         return "Production changed while this run was queued. Nothing was changed by this run. Create a new proposal."
-    if database_now() >= run.question.expires_at:
+    if database_now() >= run.approval_request.expires_at:
         return "The approval expired while this run was queued. Nothing was changed. Create a new proposal."
     return ""
 
@@ -109,7 +109,7 @@ def _supersede(earlier_run: Rollback, run: Rollback) -> bool:
 
 
 def _describe_hold_progress(step: Step) -> str:
-    progress = hold_time.parse_progress(step.holding)
+    progress = hold_time.parse_progress(step.hold_progress)
     assert progress
     summary = (
         f"“{step.name}” had been passing for {format_duration(progress.passed_for)} of the required "

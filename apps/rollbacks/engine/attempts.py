@@ -302,7 +302,7 @@ def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, j
         if current_attempt.kind == "apply" and leased_run.is_applied(current_attempt.position):
             transition_step(step, StepState.VERIFYING)  # the last part's event covers this transition
         else:
-            update(step, ("lamps",))
+            update(step, ("indicators",))
 
     leased_run.write(write_outcome, deferred=True, on_lost=lambda: spool.save_result(attempt.pk, spool_payload))
 
@@ -356,8 +356,8 @@ def _update_indicators(step: Step, attempt: Attempt, outcome: Outcome) -> None:
     """Update the step's Requested and Accepted progress indicators."""
     now = database_now().isoformat()
     requested, accepted = INDICATOR_STATES[outcome.kind]
-    step.lamps = {
-        **step.lamps,
+    step.indicators = {
+        **step.indicators,
         "requested": {"state": requested, "at": now, "text": "sent" if attempt.sent_at else "not sent"},
         "accepted": {"state": accepted, "at": now, "text": outcome.message},
     }

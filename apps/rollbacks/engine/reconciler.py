@@ -215,7 +215,7 @@ def _get_rejection(attempt: Attempt) -> str:
 
 def _get_unreadable_timeout(step: Step) -> timedelta:
     """Return how long to wait for a readable state. For an optional step, this is capped at its timeout."""
-    step_timeout = timedelta(seconds=step.gives_up_seconds)
+    step_timeout = timedelta(seconds=step.timeout_seconds)
     return min(step_timeout, MAX_UNREADABLE_TIME) if step.on_failure == "continue" else MAX_UNREADABLE_TIME
 
 
@@ -244,8 +244,8 @@ def _update_indicator(step: Step, verdict: ReconcileVerdict) -> None:
     state = {AttemptState.RECONCILED_APPLIED: "done", AttemptState.CONFLICT: "unknown"}.get(
         AttemptState(verdict.state), "waiting"
     )
-    step.lamps = {
-        **step.lamps,
+    step.indicators = {
+        **step.indicators,
         "accepted": {"state": state, "at": database_now().isoformat(), "text": verdict.message},
     }
-    step.save(update_fields=["lamps"])
+    step.save(update_fields=["indicators"])

@@ -21,7 +21,7 @@ from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.models import Freeze
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import Ground, Rollback
+from apps.rollbacks.models import DatabaseIdentity, Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.audit_log import SYSTEM
@@ -92,24 +92,24 @@ def halt_if_restored() -> bool:
     Idempotent and safe to run concurrently: the next worker repeats an interrupted call.
     """
     cluster = _get_cluster_identity()
-    stored, _ = Ground.objects.get_or_create(pk=1, defaults={"stands_on": cluster})
-    previous_cluster, _, known_gap = stored.stands_on.partition(ANCHOR_GAP_SEPARATOR)
+    stored, _ = DatabaseIdentity.objects.get_or_create(pk=1, defaults={"fingerprint": cluster})
+    previous_cluster, _, known_gap = stored.fingerprint.partition(ANCHOR_GAP_SEPARATOR)
     try:
         anchor_gap, anchors_checked = _hash_missing_anchors(), True
     except OSError:  # reported by the anchor task's log and by doctor
         anchor_gap, anchors_checked = known_gap if cluster == previous_cluster else "", False
     identity = cluster + (ANCHOR_GAP_SEPARATOR + anchor_gap if anchor_gap else "")
-    if identity != stored.stands_on:
+    if identity != stored.fingerprint:
         if anchor_gap or cluster != previous_cluster:
-            _halt_all_runs(RESTORE_MESSAGE.format(before=stored.stands_on, now=identity))
-        Ground.objects.filter(pk=1, stands_on=stored.stands_on).update(stands_on=identity)
+            _halt_all_runs(RESTORE_MESSAGE.format(before=stored.fingerprint, now=identity))
+        DatabaseIdentity.objects.filter(pk=1, fingerprint=stored.fingerprint).update(fingerprint=identity)
     return anchors_checked
 
 
 def halt_as_copy(source: str) -> None:
     """Halt all runs in a database known to be a copy, which a worker might not distinguish from the original."""
     if not Freeze.objects.active().filter(reason__startswith=RESTORE_MESSAGE.partition("(")[0]).exists():
-        Ground.objects.update_or_create(pk=1, defaults={"stands_on": source})
+        DatabaseIdentity.objects.update_or_create(pk=1, defaults={"fingerprint": source})
         halt_if_restored()
 
 

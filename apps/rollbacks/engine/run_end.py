@@ -23,7 +23,7 @@ from apps.timeline.models import Event
 
 def get_title(rollback: Rollback) -> str:
     """Return the title of the run's approval request, such as "Roll back portal to v2.30.4"."""
-    return rollback.question.title
+    return rollback.approval_request.title
 
 
 def ask_operator(leased_run: LeasedRun, position: int, reason: str) -> None:

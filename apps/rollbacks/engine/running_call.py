@@ -137,6 +137,6 @@ class SendPermit:
         leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
         is_blocked = Q(frozen=True)
         if self.connection_id:
-            is_blocked |= Q(held__contains=[self.connection_id])
+            is_blocked |= Q(frozen_connections__contains=[self.connection_id])
         active_freezes = FreezeSwitch.objects.filter(is_blocked, environment_id=self.rollback.environment_id)
         return leased_runs.exists() and not active_freezes.exists()

@@ -9,7 +9,7 @@ from django.db import connection, transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
@@ -45,9 +45,9 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
         stopped = run.state != RollbackState.RUNNING or run.pause_requested or run.cancel_requested
         if stopped or step.agreement != StepApprovalState.NEEDED:
             return
-        step.question = _create_request(run, step, leased_run.planned_steps[position].spec)
+        step.approval_request = _create_request(run, step, leased_run.planned_steps[position].spec)
         step.agreement = StepApprovalState.ASKED
-        update(step, ("agreement", "question"))
+        update(step, ("agreement", "approval_request"))
         record_event(
             events.STEP_APPROVAL_REQUESTED,
             run,
@@ -55,17 +55,17 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
             incident=run.incident_id,
             position=position,
             name=step.name,
-            question=str(step.question.pk),
+            question=str(step.approval_request.pk),
         )
 
 
-def grant(approval_request: Question, by: Person | System) -> None:
+def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Allow the step to start now that it is approved. Raises `ApplicationError` if the run has moved on."""
     rollback, step = _lock_run_and_get_step(approval_request)
     if (
         rollback.state in ENDING_RUN_STATES
         or step.state != StepState.PENDING
-        or step.question_id != approval_request.pk
+        or step.approval_request_id != approval_request.pk
     ):
         raise ApplicationError(
             f"This approval request no longer applies to {rollback.reference}. Nothing was changed. Reload the page.",
@@ -85,13 +85,13 @@ def grant(approval_request: Question, by: Person | System) -> None:
     _wake_now(rollback)
 
 
-def reject(approval_request: Question, by: Person) -> None:
+def reject(approval_request: ApprovalRequest, by: Person) -> None:
     """Stop before the step because an approver rejected it. An operator decides how to continue."""
     note = approval_request.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
     _mark_not_approved(approval_request, by, f"Rejected by {by.name}: “{note}”" if note else f"Rejected by {by.name}.")
 
 
-def expire(approval_request: Question) -> None:
+def expire(approval_request: ApprovalRequest) -> None:
     """Stop before the step because its approval request expired."""
     _mark_not_approved(approval_request, SYSTEM, "The approval request expired.")
 
@@ -103,16 +103,16 @@ def stop_withdrawn_steps() -> int:
         agreement=StepApprovalState.ASKED, state=StepState.PENDING, rollback__state__in=active_states
     )
     withdrawn_steps = list(
-        waiting_steps.filter(question__state__in=sorted(UNGRANTED_STATES)).select_related("question")
+        waiting_steps.filter(approval_request__state__in=sorted(UNGRANTED_STATES)).select_related("approval_request")
     )
     for step in withdrawn_steps:
-        assert step.question is not None  # filtered by the request's state
+        assert step.approval_request is not None  # filtered by the request's state
         with transaction.atomic():
-            _mark_not_approved(step.question, SYSTEM, "The approval request was withdrawn.")
+            _mark_not_approved(step.approval_request, SYSTEM, "The approval request was withdrawn.")
     return len(withdrawn_steps)
 
 
-def get_approval_facts(approval_request: Question) -> list[Fact]:
+def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: what the step does, what is done, and what each decision leads to."""
     step = Step.objects.select_related("rollback__plan").get(pk=approval_request.subject_id)
     steps = list(step.rollback.steps.prefetch_related("attempts"))
@@ -139,7 +139,7 @@ def get_approval_facts(approval_request: Question) -> list[Fact]:
     ]
 
 
-def _create_request(run: Rollback, step: Step, spec: StepSpec) -> Question:
+def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalRequest:
     requirement = spec["approvals"]
     return lifecycle.request_approval(
         organisation=run.organisation,
@@ -169,7 +169,7 @@ def _get_request_content(run: Rollback, position: int) -> bytes:
         return str(cursor.fetchone()[0]).encode()
 
 
-def _lock_run_and_get_step(approval_request: Question) -> tuple[Rollback, Step]:
+def _lock_run_and_get_step(approval_request: ApprovalRequest) -> tuple[Rollback, Step]:
     step = Step.objects.select_related("rollback").get(
         pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
     )
@@ -177,10 +177,10 @@ def _lock_run_and_get_step(approval_request: Question) -> tuple[Rollback, Step]:
     return rollback, Step.objects.get(pk=step.pk)
 
 
-def _mark_not_approved(approval_request: Question, by: Person | System, explanation: str) -> None:
+def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, explanation: str) -> None:
     """Record that the step was not approved and escalate to an operator. Ignores outdated approval requests."""
     rollback, step = _lock_run_and_get_step(approval_request)
-    is_current_request = step.agreement == StepApprovalState.ASKED and step.question_id == approval_request.pk
+    is_current_request = step.agreement == StepApprovalState.ASKED and step.approval_request_id == approval_request.pk
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return
     reason = f"Step {step.position} was not approved. {as_sentence(explanation)}"

@@ -65,10 +65,16 @@ def pass_gate(leased_run: LeasedRun, position: int) -> None:
 
 def _describe_approvers(step: Step) -> str:
     """Name the gate's approvers, or the person who passed it under break-glass."""
-    assert step.question is not None
-    approving_votes = step.question.votes.filter(decision="approve").select_related("person").order_by("cast_at")
+    assert step.approval_request is not None
+    approving_votes = (
+        step.approval_request.votes.filter(decision="approve").select_related("person").order_by("cast_at")
+    )
     names = join_names([vote.person.name for vote in approving_votes], "and")
-    return f"Approved by {names}." if names else f"Self-approved by {step.question.requester.name} using break-glass."
+    return (
+        f"Approved by {names}."
+        if names
+        else f"Self-approved by {step.approval_request.requester.name} using break-glass."
+    )
 
 
 def _mark_started(run: Rollback, step: Step) -> None:

@@ -80,7 +80,7 @@ def _record_verification(
     if seconds_left <= 0:
         _handle_timeout(run, step, verification.message)
         return 0.0
-    update(step, ("lamps", "proof"))
+    update(step, ("indicators", "proof"))
     if has_progress:
         record_event(
             events.STEP_OBSERVED,
@@ -105,16 +105,16 @@ def _update_hold_progress(
     leased_run: LeasedRun, run: Rollback, step: Step, verification: Verification, hold_seconds: float
 ) -> float | None:
     """Track how long a check has passed continuously. Return the seconds until the next poll, or None when done."""
-    previous = hold_time.parse_progress(step.holding)
+    previous = hold_time.parse_progress(step.hold_progress)
     progress = hold_time.apply_poll(
         previous, PASSING_BY_STATUS[verification.proof], database_now(), timedelta(seconds=hold_seconds)
     )
-    step.holding = progress.as_row()
-    update(step, ("proof", "holding"))
+    step.hold_progress = progress.as_row()
+    update(step, ("proof", "hold_progress"))
     if progress.is_complete:
         return None
     started_at = _get_timeout_start(leased_run, step.position) or step.started_at or progress.polled_at
-    if progress.will_time_out(started_at, timedelta(seconds=step.gives_up_seconds)):
+    if progress.will_time_out(started_at, timedelta(seconds=step.timeout_seconds)):
         _mark_failed(
             run,
             step,
@@ -242,7 +242,7 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
             "text": verification.message,
             "at": database_now().isoformat(),
         }
-        step.lamps = {**step.lamps, "serving": indicator}
+        step.indicators = {**step.indicators, "serving": indicator}
     return len(passed_now) > len(passed_before)
 
 
@@ -258,7 +258,7 @@ def _get_timeout_start(leased_run: LeasedRun, position: int) -> datetime | None:
 def _get_seconds_left(step: Step, timeout_start: datetime | None) -> float:
     """Return the seconds until verification times out. Zero or negative once it has."""
     since = timeout_start or step.applied_at or step.started_at or database_now()
-    return (since + timedelta(seconds=step.gives_up_seconds) - database_now()).total_seconds()
+    return (since + timedelta(seconds=step.timeout_seconds) - database_now()).total_seconds()
 
 
 def _handle_timeout(run: Rollback, step: Step, message: str) -> None:

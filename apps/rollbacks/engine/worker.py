@@ -54,12 +54,16 @@ def advance_due() -> int:
 def write_heartbeat() -> None:
     """Record that this process is alive, with its settings fingerprints."""
     now = database_now()
-    fields = {"beat_at": now, "schema_epoch": SCHEMA_EPOCH, "details": {"settings": shared_settings.get_fingerprints()}}
+    fields = {
+        "heartbeat_at": now,
+        "schema_epoch": SCHEMA_EPOCH,
+        "details": {"settings": shared_settings.get_fingerprints()},
+    }
     Worker.objects.update_or_create(
         owner=lease.get_owner_id(), defaults=fields, create_defaults={"started_at": now, **fields}
     )
     with transaction.atomic():
-        Worker.objects.filter(beat_at__lt=Now() - timedelta(days=1)).delete()
+        Worker.objects.filter(heartbeat_at__lt=Now() - timedelta(days=1)).delete()
     if settings.WORKER_BEAT_FILE:
         with contextlib.suppress(OSError):  # the health check fails, but runs continue
             Path(settings.WORKER_BEAT_FILE).touch()
@@ -68,7 +72,7 @@ def write_heartbeat() -> None:
 def get_live_workers() -> QuerySet[Worker]:
     """Return the workers with a recent heartbeat."""
     max_age = timedelta(seconds=MAX_HEARTBEAT_AGE_SECONDS)
-    return Worker.objects.filter(beat_at__gt=Now() - max_age, beat_at__lt=Now() + max_age)
+    return Worker.objects.filter(heartbeat_at__gt=Now() - max_age, heartbeat_at__lt=Now() + max_age)
 
 
 def count_live_workers() -> int:

@@ -62,4 +62,4 @@ def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: A
 
 
 def _has_unreviewed_attempts(step: Step) -> bool:
-    return step.attempts.filter(number__gt=step.allowed_after).exists()
+    return step.attempts.filter(number__gt=step.last_reviewed_attempt).exists()

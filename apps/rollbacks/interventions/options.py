@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.accounts.models import Person, RoleHolding
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import OPERATE
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.slots import describe_requirement, format_approvers
@@ -110,13 +110,13 @@ def needs_decision(rollback: Rollback, step: Step) -> bool:
 
 def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
     """Return True if the step is a check in its hold period. It completes automatically, or can be skipped."""
-    return rollback.state == "running" and step.state == "running" and bool(step.holding)
+    return rollback.state == "running" and step.state == "running" and bool(step.hold_progress)
 
 
 def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
     """Return (name, roles) for each person who may make decisions about steps. Three queries."""
     role_labels = get_role_names(rollback.organisation_id)
-    holdings = RoleHolding.objects.filter(
+    holdings = RoleAssignment.objects.filter(
         organisation_id=rollback.organisation_id, role__slug__in=list_operator_roles(rollback), person__active=True
     )
     roles_by_person: dict[str, list[str]] = {}

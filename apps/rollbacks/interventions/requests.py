@@ -13,7 +13,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import OPERATE
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.voters.slot_matching import require_other_approver
@@ -43,7 +43,7 @@ SECOND_APPROVER_HINT = "assign an operator role to a second user."
 
 
 @transaction.atomic
-def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Question | Step:
+def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> ApprovalRequest | Step:
     """Allow another attempt for a step that awaits a decision. The provider's state is observed first.
 
     If the step's approval was rejected, it is requested again. If an earlier request's effect cannot be verified, a
@@ -90,7 +90,7 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Ques
 
 
 @transaction.atomic
-def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> Question:
+def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> ApprovalRequest:
     """Request approval to skip a step. This changes the approved plan, so the start's approval rule applies."""
     rollback, step = _lock_stuck_step(
         rollback, position, by, reason, extra_states={StepState.PENDING, StepState.RUNNING}
@@ -115,7 +115,7 @@ def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) 
 @transaction.atomic
 def request_adoption(
     rollback: Rollback, position: int, *, by: Person, reason: str, evidence: str, observations: Sequence[str] = ()
-) -> Question | Step:
+) -> ApprovalRequest | Step:
     """Mark a step as done. An automated step needs a second approver; a manual step is completed immediately.
 
     `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
@@ -224,7 +224,7 @@ def _lock_stuck_step(
 
 def _request_approval(
     kind: str, rollback: Rollback, step: Step, by: Person, title: str, policy_decision: PolicyDecision, **details: Any
-) -> Question:
+) -> ApprovalRequest:
     """Create an approval request for an operator action, unless one of the same kind is already open."""
     existing_request = step_requests.get_open_requests([step.pk]).filter(kind=kind).first()
     if existing_request:

@@ -7,7 +7,7 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
 from apps.rollbacks.lifecycle import lock, lock_step
@@ -30,7 +30,7 @@ REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.nam
 STUCK_STATES = frozenset({StepState.UNKNOWN, StepState.FAILED})
 
 
-def skip(approval_request: Question, by: Person | System) -> None:
+def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Skip the step once the request is approved."""
     rollback, step, details = _lock_request_subject(
         approval_request, STUCK_STATES | {StepState.PENDING, StepState.RUNNING}
@@ -50,7 +50,7 @@ def skip(approval_request: Question, by: Person | System) -> None:
     resume_run(rollback)
 
 
-def adopt(approval_request: Question, by: Person | System) -> None:
+def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
     rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
@@ -68,7 +68,7 @@ def adopt(approval_request: Question, by: Person | System) -> None:
     resume_run(rollback)
 
 
-def resend(approval_request: Question, by: Person | System) -> None:
+def resend(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Allow a new series of attempts for a step with an unverifiable effect. Two people have accepted the risk."""
     rollback, step, details = _lock_request_subject(approval_request, STUCK_STATES)
     reset_for_retry(step)
@@ -83,7 +83,7 @@ def resend(approval_request: Question, by: Person | System) -> None:
     resume_run(rollback)
 
 
-def get_approval_facts(approval_request: Question) -> list[Fact]:
+def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers: the reason, the evidence and the provider's readings."""
     details = _get_request_details(approval_request)
     step = Step.objects.select_related("rollback__environment").filter(pk=approval_request.subject_id).first()
@@ -107,7 +107,7 @@ def require_skippable(rollback: Rollback, step: Step) -> None:
     """Raise `ApplicationError` for a gate, a step in progress, or a cleanup step that is still needed."""
     if step.kind == "gate":
         raise ApplicationError("Approval steps cannot be skipped. Request approval again instead.", code="gate")
-    if step.state == StepState.RUNNING and step.kind != "human" and not step.holding:
+    if step.state == StepState.RUNNING and step.kind != "human" and not step.hold_progress:
         raise ApplicationError(
             f"Step {step.position} is in progress. Nothing was changed. Wait for the step to finish.", state=step.state
         )
@@ -124,8 +124,8 @@ def reset_for_retry(step: Step) -> None:
     """Reset the step's attempt budget and move it back to running."""
     reset_attempt_budget(step)
     if step.kind == "check":  # restart its timeout and hold period
-        step.started_at, step.holding = None, None
-        step.save(update_fields=["started_at", "holding"])
+        step.started_at, step.hold_progress = None, None
+        step.save(update_fields=["started_at", "hold_progress"])
     if step.state != StepState.RUNNING:
         transition_step(step, StepState.RUNNING, message="")
 
@@ -133,8 +133,8 @@ def reset_for_retry(step: Step) -> None:
 def reset_attempt_budget(step: Step) -> None:
     """Mark the existing attempts as reviewed, so that they no longer count towards `max_attempts`."""
     latest_attempt = step.attempts.order_by("-number").first()
-    step.allowed_after = latest_attempt.number if latest_attempt else 0
-    step.save(update_fields=["allowed_after"])
+    step.last_reviewed_attempt = latest_attempt.number if latest_attempt else 0
+    step.save(update_fields=["last_reviewed_attempt"])
 
 
 def resume_run(rollback: Rollback) -> None:
@@ -147,7 +147,7 @@ def resume_run(rollback: Rollback) -> None:
 
 
 def _lock_request_subject(
-    approval_request: Question, allowed_states: frozenset[str]
+    approval_request: ApprovalRequest, allowed_states: frozenset[str]
 ) -> tuple[Rollback, Step, dict[str, Any]]:
     """Return the locked run, its step and the request details. Raises `ApplicationError` if either has moved on."""
     step = Step.objects.select_related("rollback").get(
@@ -170,7 +170,7 @@ def _lock_request_subject(
     return rollback, step, _get_request_details(approval_request)
 
 
-def _get_request_details(approval_request: Question) -> dict[str, Any]:
+def _get_request_details(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Return the details that were recorded in the audit log when approval was requested."""
     event = Event.objects.filter(
         organisation_id=approval_request.organisation_id,

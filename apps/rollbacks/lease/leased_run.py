@@ -49,7 +49,7 @@ RELATED = (
     "service",
     "target",
     "environment",
-    "question",
+    "approval_request",
 )  # needed throughout every run
 
 

@@ -73,7 +73,7 @@ def _snapshot_step(
         attempts=apply_attempts,
         put_back=undo_attempts,
         max_attempts=step.max_attempts,
-        allowed_after=step.allowed_after,
+        allowed_after=step.last_reviewed_attempt,
         can_be_put_back=bool(planned_step.spec.get("compensation")),
         compensated=step.compensated,
         undo_until=step.undo_until,
@@ -92,7 +92,7 @@ def _get_retry_deadline(step: Step) -> datetime | None:
     """Return when an optional step stops retrying, so that a chat outage, for example, does not block the run."""
     if step.on_failure != "continue" or step.started_at is None:
         return None
-    return step.started_at + timedelta(seconds=step.gives_up_seconds)
+    return step.started_at + timedelta(seconds=step.timeout_seconds)
 
 
 @dataclass(frozen=True)

@@ -53,7 +53,7 @@ def build_condition_facts(
         and all(migration.get("reversible") for migration in migrations),
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.severity,
-        "releases.by_hand": bool(incident.environment.host_says.get("by_hand")),
+        "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),
         **{fact: role in connected_roles for fact, role in ROLE_BY_CONNECTION_FACT.items()},
         **{f"inputs.{name}": value for name, value in inputs.items()},
     }

@@ -9,7 +9,7 @@ from typing import Any
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import Question, Rule
+from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import get_effective_terms, lock_rules_shared
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
@@ -151,7 +151,7 @@ def get_second_operator_rule(rollback: Rollback) -> SubjectPolicy:
 
 def get_start_rule(rollback: Rollback) -> tuple[SubjectPolicy, str]:
     """Return the start's approval rule and permission, or the second operator rule if it needed no approver."""
-    approval_request = rollback.question
+    approval_request = rollback.approval_request
     requirement = {
         name: approval_request.rule.get(name)
         for name in ("all_of", "any_of", "needed")
@@ -160,7 +160,7 @@ def get_start_rule(rollback: Rollback) -> tuple[SubjectPolicy, str]:
     if not (requirement.get("all_of") or requirement.get("any_of")):
         return get_second_operator_rule(rollback), OPERATE
     rule_name = approval_request.rule.get("name", "Start approval rule")
-    return SubjectPolicy(rule_name, requirement, DUE_MINUTES), approval_request.right
+    return SubjectPolicy(rule_name, requirement, DUE_MINUTES), approval_request.required_permission
 
 
 def list_operator_roles(rollback: Rollback) -> list[str]:
@@ -225,12 +225,12 @@ def get_approval_blockers(
     """Return why the start could never be approved and why a step could not. Each is "" if it can be."""
 
     def get_blocker(requirement: Mapping[str, Any], permission_code: str) -> str:
-        approval_request = Question(
+        approval_request = ApprovalRequest(
             organisation_id=environment.organisation_id,
             requester=requester,
             environment=environment,
             service_id=environment.service_id,
-            right=permission_code,
+            required_permission=permission_code,
         )
         approver_slots = expand_slots(requirement)
         return satisfiability.get_unsatisfiable_reason(approval_request, approver_slots) if approver_slots else ""
@@ -256,7 +256,7 @@ def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str])
 
 def get_outdated_reason(rollback: Rollback) -> str:
     """Explain that the incident was reassessed and needs different approvers, or return ""."""
-    stored_rule, incident = rollback.question.rule, rollback.incident
+    stored_rule, incident = rollback.approval_request.rule, rollback.incident
     decided_by = stored_rule.get("decided_by")
     if decided_by is None or not _was_reassessed(decided_by["situation"], incident):
         return ""
@@ -291,9 +291,9 @@ def require_current_policy(rollback: Rollback) -> None:
 
 def withdraw_outdated() -> int:
     """Withdraw open approval requests outdated by an incident's reassessment. Idempotent; returns the count."""
-    awaiting_approval = Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, question__state="open")
-    rollbacks = awaiting_approval.select_related("plan", "incident", "environment", "revision", "question")
+    awaiting_approval = Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, approval_request__state="open")
+    rollbacks = awaiting_approval.select_related("plan", "incident", "environment", "revision", "approval_request")
     outdated = [(rollback, reason) for rollback in rollbacks if (reason := get_outdated_reason(rollback))]
     for rollback, reason in outdated:
-        lifecycle.void(rollback.question, by=SYSTEM, reason=f"{reason}; update the plan")
+        lifecycle.void(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
     return len(outdated)

@@ -282,7 +282,7 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         "target": _serialize_deployment(proposal_input.target),
         "previous": _serialize_deployment(proposal_input.previous) if proposal_input.previous else None,
     }
-    if proposal_input.target.taken_back_by:
+    if proposal_input.target.rolled_back_by:
         header["chosen_because"] = proposal_input.reason
     return header
 

@@ -26,7 +26,7 @@ class FrozenStep:
 
 def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch) -> list[FrozenStep]:
     """Return the first unfinished frozen step, once per freeze that blocks it. No query if nothing is frozen."""
-    frozen_connection_ids = set(freeze_switch.held)
+    frozen_connection_ids = set(freeze_switch.frozen_connections)
     if not frozen_connection_ids:
         return []
     planned_steps = load_planned_steps(rollback)

@@ -38,7 +38,7 @@ def require_available_target(
 
 def require_reason_if_rolled_back(target: Deployment, reason: str) -> None:
     """Raise `InvalidInputError` if a previously rolled back release is chosen without a reason."""
-    if target.taken_back_by and not reason:
+    if target.rolled_back_by and not reason:
         raise InvalidInputError(
             (
                 f"{candidates.describe_rolled_back(target)} No approval was requested. Enter a reason for "

@@ -35,9 +35,9 @@ def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetim
     seconds_left = 0.0
     for step in steps:
         if step.state == "pending":
-            seconds_left += step.usual_seconds
+            seconds_left += step.typical_seconds
         elif step.state in STEP_IN_PROGRESS_STATES and step.started_at:
-            seconds_left += max(0.0, step.usual_seconds - (now - step.started_at).total_seconds())
+            seconds_left += max(0.0, step.typical_seconds - (now - step.started_at).total_seconds())
     return now + timedelta(seconds=seconds_left)
 
 
@@ -62,7 +62,7 @@ def get_recovery_target_at(rollback: Rollback) -> datetime | None:
 
 def estimate_duration(steps: Iterable[Step]) -> timedelta:
     """Return the sum of the steps' typical durations."""
-    return timedelta(seconds=sum(step.usual_seconds for step in steps))
+    return timedelta(seconds=sum(step.typical_seconds for step in steps))
 
 
 def estimate_playbook_duration(definition: Definition) -> timedelta:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from apps.rollbacks.models import Rollback, Stage
+from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.states import StageState
 
 PENDING_STAGE_STATES = frozenset({StageState.WAITING, StageState.ASKING})
@@ -27,7 +27,7 @@ def list_stage_rows(rollback: Rollback) -> list[dict[str, Any]]:
     return [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == "succeeded" else []
 
 
-def build_stage_row(stage: Stage) -> dict[str, Any]:
+def build_stage_row(stage: FollowUpStage) -> dict[str, Any]:
     """Return the stage's context for `rollbacks/_stages.html`."""
     return {
         "title": stage.title,
@@ -42,23 +42,23 @@ def build_stage_row(stage: Stage) -> dict[str, Any]:
     }
 
 
-def as_json(stage: Stage) -> dict[str, Any]:
+def as_json(stage: FollowUpStage) -> dict[str, Any]:
     """Serialize a stage for the API."""
     row = build_stage_row(stage)
     public_keys = ("title", "state", "message", "begins_at", "ends_at", "next_at", "checks")
     return {name: row[name] for name in public_keys}
 
 
-def _get_next_check_at(stage: Stage) -> datetime | None:
+def _get_next_check_at(stage: FollowUpStage) -> datetime | None:
     return stage.wake_at if stage.state in PENDING_STAGE_STATES else None
 
 
-def _list_check_results(stage: Stage) -> list[dict[str, Any]]:
+def _list_check_results(stage: FollowUpStage) -> list[dict[str, Any]]:
     """Return each check with its latest result, or a placeholder if it has not run yet."""
     return [
         {
             "name": spec["name"],
-            **(_parse_result(stage.seen[spec["name"]]) if spec["name"] in stage.seen else NOT_CHECKED_YET),
+            **(_parse_result(stage.results[spec["name"]]) if spec["name"] in stage.results else NOT_CHECKED_YET),
         }
         for spec in stage.checks
     ]

@@ -84,10 +84,10 @@ def replace_references(text: str, environment: Environment) -> str:
 
 def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | None:
     """Return an action step's three status indicators, or None if nothing was requested yet."""
-    if step.kind != "action" or not step.lamps:
+    if step.kind != "action" or not step.indicators:
         return None
     final_label = "Serving" if step.role == "hosting" else "Applied"
-    response = RESPONSE_TITLES.get(step.lamps.get("accepted", {}).get("state"), "Accepted")
+    response = RESPONSE_TITLES.get(step.indicators.get("accepted", {}).get("state"), "Accepted")
     labels = (("Requested", "requested"), (response, "accepted"), (final_label, "serving"))
     return [_build_indicator(step, rollback, name, key) for name, key in labels]
 
@@ -130,8 +130,8 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "line": _format_summary(rollback, step, spec),
         "to_do": spec["instructions"] if step.kind == "human" and step.state in EXPANDED_STATES else "",
         "used": elapsed_seconds,
-        "usual": step.usual_seconds,
-        "limit": step.gives_up_seconds,
+        "usual": step.typical_seconds,
+        "limit": step.timeout_seconds,
         "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,
         "open": step.state in EXPANDED_STATES,
         "lamps": build_indicators(step, rollback),
@@ -143,7 +143,7 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
     }
     if step.state == "pending" and rollback.state in FINAL_STATES:
         row["word"] = "Not finished" if has_run(step) else "Not run"
-    if in_progress and (hold_progress := hold_time.parse_progress(step.holding)):
+    if in_progress and (hold_progress := hold_time.parse_progress(step.hold_progress)):
         decision_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
         row["holds"] = {
             "since": hold_progress.passing_since,
@@ -220,7 +220,7 @@ def _format_attempts(attempts: list[Attempt], step: Step) -> str:
 
 
 def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, Any]:
-    indicator = step.lamps.get(key, {})
+    indicator = step.indicators.get(key, {})
     state = indicator.get("state", "waiting")
     is_done = state == "done"
     return {
@@ -268,12 +268,12 @@ def _parse_reading(mark: str, text: str) -> dict[str, str]:
 def _build_timeout_fields(step: Step) -> dict[str, Any]:
     """Describe when a step in progress times out, and what happens then."""
     since = step.applied_at or step.started_at
-    if since is None or not step.gives_up_seconds:
+    if since is None or not step.timeout_seconds:
         return {}
     consequence = (
         "and then fails." if step.kind == "check" else "and then requires a decision. No request is sent twice."
     )
-    return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}
+    return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.timeout_seconds)}
 
 
 def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, Any]:

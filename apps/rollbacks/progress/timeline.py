@@ -121,7 +121,7 @@ def _is_duplicate(line: RunTimelineEntry, newer: RunTimelineEntry | None) -> boo
 def _query_events(rollback: Rollback) -> Any:
     """Return the run's events, its approval events and concurrent events of the service."""
     is_run_event = Q(subject_kind="rollback", subject_id=str(rollback.pk)) & ~Q(kind__in=HIDDEN_KINDS)
-    is_approval_event = Q(kind__in=APPROVAL_KINDS, subject_id=str(rollback.question_id))
+    is_approval_event = Q(kind__in=APPROVAL_KINDS, subject_id=str(rollback.approval_request_id))
     is_context_event = Q(kind__in=CONTEXT_KINDS)
     return Event.objects.for_incident(rollback.incident_id).filter(
         is_run_event | is_approval_event | is_context_event, seq__isnull=False

@@ -18,7 +18,7 @@ from django.db import transaction
 from apps.playbooks.library import get_definition
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
-from apps.rollbacks.models import Rollback, Stage
+from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState
@@ -49,7 +49,7 @@ def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
     now = database_now()
     for position, spec in enumerate(stage_specs, start=1):
         begins_at = now + timedelta(minutes=spec["from_minutes"])
-        Stage.objects.create(
+        FollowUpStage.objects.create(
             organisation_id=run.organisation_id,
             rollback=run,
             position=position,
@@ -71,7 +71,9 @@ def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
 
 def run_due_checks() -> int:
     """Run the checks of all due stages and return the number of stages. Safe to run concurrently."""
-    due_stages = Stage.objects.filter(state__in=[StageState.WAITING, StageState.ASKING], wake_at__lte=database_now())
+    due_stages = FollowUpStage.objects.filter(
+        state__in=[StageState.WAITING, StageState.ASKING], wake_at__lte=database_now()
+    )
     return sum(
         _check_stage(stage_id)
         for stage_id in list(due_stages.order_by("wake_at").values_list("pk", flat=True)[:BATCH_SIZE])
@@ -94,14 +96,18 @@ def _check_stage(stage_id: UUID) -> bool:
 
 
 @transaction.atomic
-def _claim_stage(stage_id: UUID) -> Stage | None:
+def _claim_stage(stage_id: UUID) -> FollowUpStage | None:
     """Claim a due stage for `CLAIM_DURATION`. Return None if another worker has it."""
     now = database_now()
-    stage = Stage.objects.select_for_update(skip_locked=True, of=["self"]).filter(pk=stage_id, wake_at__lte=now).first()
+    stage = (
+        FollowUpStage.objects.select_for_update(skip_locked=True, of=["self"])
+        .filter(pk=stage_id, wake_at__lte=now)
+        .first()
+    )
     if stage is None or stage.state not in {StageState.WAITING, StageState.ASKING}:
         return None
     transition_stage(stage, StageState.ASKING, wake_at=now + CLAIM_DURATION)
-    return Stage.objects.select_related(
+    return FollowUpStage.objects.select_related(
         "rollback__environment", "rollback__incident", "rollback__service", "rollback__target", "rollback__plan"
     ).get(pk=stage_id)
 
@@ -123,18 +129,18 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
 
 
 @transaction.atomic
-def _save_samples(claimed_stage: Stage, samples: Sequence[CheckSample]) -> None:
+def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) -> None:
     """Store the results, unless another worker has claimed the stage in the meantime."""
-    stage = Stage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
+    stage = FollowUpStage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
     if stage.wake_at != claimed_stage.wake_at or stage.state != StageState.ASKING:
         return
     now = database_now()
     if not samples:
         _finish_stage(claimed_stage.rollback, stage, StageState.SUPERSEDED, "")
         return
-    previous = {name: CheckStatus.from_row(row) for name, row in stage.seen.items()}
+    previous = {name: CheckStatus.from_row(row) for name, row in stage.results.items()}
     evaluation = evaluate_stage(samples, previous, now, stage.begins_at, stage.ends_at)
-    stage.seen = {name: status.as_row() for name, status in evaluation.statuses.items()}
+    stage.results = {name: status.as_row() for name, status in evaluation.statuses.items()}
     for name, status in evaluation.statuses.items():
         if name not in previous or previous[name].mark != status.mark:
             _record_stage_event(
@@ -146,14 +152,20 @@ def _save_samples(claimed_stage: Stage, samples: Sequence[CheckSample]) -> None:
         _finish_stage(claimed_stage.rollback, stage, evaluation.state, evaluation.message)
 
 
-def _finish_stage(run: Rollback, stage: Stage, state: str, message: str) -> None:
+def _finish_stage(run: Rollback, stage: FollowUpStage, state: str, message: str) -> None:
     transition_stage(stage, state, message=message)
     _record_stage_event(EVENT_BY_STAGE_STATE[StageState(state)], run, stage, message=message)
 
 
-def _record_stage_event(event_kind: EventKind, run: Rollback, stage: Stage, **details: Any) -> None:
+def _record_stage_event(event_kind: EventKind, run: Rollback, stage: FollowUpStage, **details: Any) -> None:
     record_event(
-        event_kind, run, by=SYSTEM, incident=run.incident_id, title=run.question.title, stage=stage.title, **details
+        event_kind,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        title=run.approval_request.title,
+        stage=stage.title,
+        **details,
     )
 
 

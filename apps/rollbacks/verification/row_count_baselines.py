@@ -60,7 +60,7 @@ def get_release_baseline(run: Rollback, planned_step: PlannedStep, access: Conne
         if check_result and check_result.counts:
             return ReleaseBaseline(check_result.counts, baseline_at.isoformat(timespec="seconds"), release.version)
     query_key = _build_query_key(planned_step.spec["connection"]["id"], planned_step.check_call)
-    row_counts = RowCount.objects.filter(environment_id=run.environment_id, question=query_key, counts__isnull=False)
+    row_counts = RowCount.objects.filter(environment_id=run.environment_id, query_key=query_key, counts__isnull=False)
     latest_count = row_counts.filter(counted_at__lt=release.deployed_at).order_by("-counted_at").first()
     if latest_count is None or latest_count.counts is None:
         return None
@@ -130,13 +130,13 @@ def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> tuple[RowC
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute("SELECT pg_advisory_xact_lock(hashtext('row-count'), hashtext(%s))", [query_key])
-        previous_counts = RowCount.objects.filter(environment_id=binding.environment_id, question=query_key)
+        previous_counts = RowCount.objects.filter(environment_id=binding.environment_id, query_key=query_key)
         if previous_counts.filter(next_at__gt=now).exists():
             return None
         row = RowCount.objects.create(
             organisation_id=binding.organisation_id,
             environment_id=binding.environment_id,
-            question=query_key,
+            query_key=query_key,
             counted_at=now,
             next_at=now + COUNT_INTERVAL,
         )

@@ -37,7 +37,7 @@ def rollback_list(request: Request) -> HttpResponse:
     runs = filter_by_visibility(
         form.apply(Rollback.objects.visible_to(request.person)), get_internal_visibility(request.person)
     )
-    runs = runs.select_related("service", "environment", "question", "incident", "requester")
+    runs = runs.select_related("service", "environment", "approval_request", "incident", "requester")
     context = {
         "rollbacks": paginate_history(request, runs, order="-proposed_at"),
         "form": form,

@@ -13,12 +13,12 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.reminders import find_unreachable
 from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.deployments import reservations
-from apps.deployments.models import Environment, Occupancy
+from apps.deployments.models import Environment, Reservation
 from apps.deployments.production import host_polling
 from apps.deployments.releases.windows import find_window
 from apps.deployments.targets import candidates
@@ -149,7 +149,7 @@ def _build_context(
         "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
         "selected_target_id": target_id,
         "rolled_back_versions": [
-            candidate.deployment.version for candidate in targets if candidate.deployment.taken_back_by
+            candidate.deployment.version for candidate in targets if candidate.deployment.rolled_back_by
         ],
         "reason": request.POST.get("reason", ""),
         "schema_verdict": schema_verdicts.get(target_id),
@@ -212,7 +212,7 @@ def _get_default_target_id(targets: list[candidates.Target], incident: Incident,
     for target in targets:
         is_newer = live is None or target.deployment.deployed_at > live.deployed_at
         is_eligible = (
-            target.deployment.good is not False and not target.deployment.taken_back_by and not target.is_stuck
+            target.deployment.good is not False and not target.deployment.rolled_back_by and not target.is_stuck
         )
         is_default = target.known_good if kind == "rollback" else is_newer and is_eligible
         if is_default:
@@ -228,12 +228,12 @@ def _preview_approval(
     policy_decision = predict_start_policy(
         incident, definition, playbook.published.number if playbook.published else 0, inputs, reverted
     )
-    approval_request = Question(
+    approval_request = ApprovalRequest(
         organisation_id=incident.organisation_id,
         requester=request.person,
         environment=incident.environment,
         service_id=incident.service_id,
-        right=policy_decision.right,
+        required_permission=policy_decision.right,
         incident=incident,
     )
     return {
@@ -248,7 +248,7 @@ def _preview_approval(
     }
 
 
-def _list_conflicting_reservations(definition: Definition, incident: Incident, request: Request) -> list[Occupancy]:
+def _list_conflicting_reservations(definition: Definition, incident: Incident, request: Request) -> list[Reservation]:
     """Return other people's reservations of the incident's environment, or of one named in a step."""
     step_name_words = {word for step in definition.steps for word in step.name.casefold().split()}
     environments = Environment.objects.visible_to(request.person).filter(service_id=incident.service_id)
@@ -267,7 +267,7 @@ def _list_conflicting_reservations(definition: Definition, incident: Incident, r
 def _find_unfinished_run(incident: Incident) -> Rollback | None:
     """Return an unfinished run in the same environment, to warn against a duplicate proposal."""
     runs = Rollback.objects.filter(environment_id=incident.environment_id).exclude(state__in=sorted(FINAL_STATES))
-    return runs.select_related("question").order_by("-proposed_at").first()
+    return runs.select_related("approval_request").order_by("-proposed_at").first()
 
 
 def _build_input_fields(incident: Incident, definition: Definition, request: Request) -> list[dict[str, Any]]:

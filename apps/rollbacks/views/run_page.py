@@ -12,7 +12,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.deployments.models import Freeze, Pin
 from apps.deployments.releases.windows import find_window
@@ -63,10 +63,10 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
         "target",
         "previous",
         "requester",
-        "question__requester",
+        "approval_request__requester",
         "plan",
         "revision__playbook",
-    ).prefetch_related(*(f"question__{name}" for name in CARD_PREFETCHES))
+    ).prefetch_related(*(f"approval_request__{name}" for name in CARD_PREFETCHES))
 
 
 def build_shared_context(rollback: Rollback) -> dict[str, Any]:
@@ -75,7 +75,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     plan = load_plan(rollback)
     steps = list(rollback.steps.prefetch_related("attempts"))
     suspect = rollback.previous if rollback.kind == "rollback" else None
-    approval_card = build_card(rollback.question)
+    approval_card = build_card(rollback.approval_request)
     health = build_chart(rollback.incident, suspect, now)
     active_toggles = list_active_toggles(rollback, plan, steps)
     changes_release, traffic_steps = makes_target_live(rollback), _list_traffic_steps(steps, plan)
@@ -86,7 +86,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     blocker = describe_blocker(steps, frozen=bool(freezes or frozen_steps), worker_count=worker_count)
     recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blocker)
     changes = get_changes(steps, plan)
-    is_awaiting_votes = rollback.question.state == "open"
+    is_awaiting_votes = rollback.approval_request.state == "open"
     return {
         "rollback": rollback,
         "incident": rollback.incident,
@@ -107,7 +107,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         **_build_changes_context(rollback, changes),
         "stages": list_stage_rows(rollback),
         "fallback": find_fallback(rollback, plan, steps),
-        "title": rollback.question.title,
+        "title": rollback.approval_request.title,
         "status_summary": _describe_partial_failure(rollback, steps, changes)
         or _format_status_summary(rollback, steps, traffic_steps, health, blocker),
         "rollout_progress": _get_rollout_progress(traffic_steps),
@@ -120,7 +120,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "approval_card": approval_card,
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
         "step_approval_cards": _list_step_approval_cards(rollback, steps),
-        "checklists": rollback.incident.checklists.prefetch_related("items__ticks__person"),
+        "checklists": rollback.incident.checklists.prefetch_related("items__completions__person"),
         "now": now,
         **_build_plan_context(rollback, plan, steps, approval_card["names"], changes_release=changes_release),
         "alternatives": list_alternatives(
@@ -240,7 +240,7 @@ def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dic
     step_ids = [str(step.pk) for step in steps if step.state in UNFINISHED_STEP_STATES]
     if rollback.state in FINAL_STATES or rollback.approved_at is None or not step_ids:
         return []
-    approval_requests = Question.objects.filter(
+    approval_requests = ApprovalRequest.objects.filter(
         organisation_id=rollback.organisation_id, subject_kind="step", subject_id__in=step_ids, state="open"
     )
     return [

@@ -42,11 +42,11 @@ RESUME_APPROVAL_MESSAGE = "After a long pause, one more user must approve before
 
 def build_ballot(rollback: Rollback, request: Request, card: Mapping[str, Any], plan: PlanDocument) -> dict[str, Any]:
     """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
-    person, approval_request, now = request.person, rollback.question, timezone.now()
+    person, approval_request, now = request.person, rollback.approval_request, timezone.now()
     permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
     if needs_no_approver := self_approval.needs_no_approvers(approval_request):
         permission = self_approval.may_start(person, approval_request, now=now)
-    required_count = len(approval_request.seats.all())
+    required_count = len(approval_request.slots.all())
     approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
     can_vote = bool(permission) and rollback.state == "awaiting_approval"
     has_voted = approval_request.state == "open" and any(

@@ -23,7 +23,7 @@ from apps.timeline.anchors.lines import Anchor
 from apps.timeline.anchors.signatures import SigningKey, SigningKeyError, get_active_key
 from apps.timeline.clock import database_now
 from apps.timeline.entries import format_timestamp
-from apps.timeline.models import Event, Head
+from apps.timeline.models import ChainHead, Event
 
 logger = logging.getLogger(__name__)
 
@@ -70,7 +70,7 @@ def write_due_anchors(urgent_kinds: Collection[str] = ()) -> int:
 
 
 def _list_chain_heads() -> list[dict[str, Any]]:
-    heads: Any = Head.objects.filter(seq__gt=0).order_by("organisation_id")
+    heads: Any = ChainHead.objects.filter(seq__gt=0).order_by("organisation_id")
     return list(heads.values("organisation_id", "organisation__slug", "seq", "hash"))
 
 
@@ -133,7 +133,7 @@ def find_oldest_unanchored_at() -> datetime | None:
     """Return when the oldest unanchored event was recorded, or None if all are anchored. Raises OSError."""
     latest_anchors = read_latest_anchors()
     oldest = None
-    for organisation_id, seq in Head.objects.values_list("organisation_id", "seq"):
+    for organisation_id, seq in ChainHead.objects.values_list("organisation_id", "seq"):
         last_anchor = latest_anchors.get(str(organisation_id))
         anchored_seq = last_anchor.seq if last_anchor else 0
         if anchored_seq < seq:

@@ -19,12 +19,12 @@ from apps.timeline.anchors import lines, signatures
 from apps.timeline.audit.verifier import ChainFault, count_erasures, summarize_erasures, verify_chain
 from apps.timeline.clock import is_recent
 from apps.timeline.entries import format_timestamp
-from apps.timeline.models import Head
+from apps.timeline.models import ChainHead
 
 logger = logging.getLogger(__name__)
 
 CHECK_INTERVAL = timedelta(days=1)
-OrganisationModel: Any = Head._meta.get_field("organisation").related_model  # accounts is a higher layer
+OrganisationModel: Any = ChainHead._meta.get_field("organisation").related_model  # accounts is a higher layer
 
 
 @dataclass

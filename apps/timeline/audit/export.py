@@ -14,7 +14,7 @@ from apps.timeline.audit.verifier import ChainEntry, compute_genesis_hash, count
 from apps.timeline.clock import database_now
 from apps.timeline.entries import format_timestamp
 from apps.timeline.exceptions import ApplicationError
-from apps.timeline.models import Event, Head
+from apps.timeline.models import ChainHead, Event
 
 FORMAT = "rollback-portal-record"
 VERSION = 1
@@ -39,7 +39,9 @@ def iter_lines(organisation: Any, since: datetime | None = None, until: datetime
     erased during the export, because earlier lines may still name them.
     """
     erasure_count = count_erasures(organisation.pk)
-    head = Head.objects.filter(organisation_id=organisation.pk).first() or Head(organisation_id=organisation.pk)
+    head = ChainHead.objects.filter(organisation_id=organisation.pk).first() or ChainHead(
+        organisation_id=organisation.pk
+    )
     if since is None and until is None:
         yield _format_line(_build_header(organisation, erasure_count, head.seq, _get_hash_at(organisation, head.seq)))
         after_seq, last_seq = 0, head.seq

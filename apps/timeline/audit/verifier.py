@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from django.db import connection
 
 from apps.timeline.anchors.lines import Anchor
-from apps.timeline.models import Event, Head
+from apps.timeline.models import ChainHead, Event
 
 PAGE_SIZE = 5000
 # One page of the chain. Postgres checks that the columns match the hashed body; Python inspects only mismatches.
@@ -110,7 +110,7 @@ def verify_chain(organisation_id: Any, anchors: Iterable[Anchor] = ()) -> tuple[
 
     Entries recorded during verification are left for the next run. `anchors` must be read before this call.
     """
-    head = Head.objects.filter(organisation_id=organisation_id).first()
+    head = ChainHead.objects.filter(organisation_id=organisation_id).first()
     last_seq = head.seq if head else 0
     anchors_by_seq: dict[int, list[Anchor]] = defaultdict(list)
     for anchor in anchors:
@@ -176,7 +176,7 @@ def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_ancho
     return ""
 
 
-def _find_tail_fault(organisation_id: Any, head: Head | None, checked_count: int, last_hash: bytes) -> str:
+def _find_tail_fault(organisation_id: Any, head: ChainHead | None, checked_count: int, last_hash: bytes) -> str:
     """Describe a chain that does not end at its head or has stray entries; empty if it is sound."""
     if head and (head.seq != checked_count or bytes(head.hash) != last_hash):
         return "The latest entries are missing: the last entry does not match the chain head."
@@ -187,7 +187,9 @@ def _find_tail_fault(organisation_id: Any, head: Head | None, checked_count: int
         return f"Entries without a sequence number: {unnumbered}. They were written outside the hash chain."
     if count != checked_count:
         return "Duplicate sequence number found."
-    current_head_seq = Head.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
+    current_head_seq = (
+        ChainHead.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
+    )
     return "Entries exist beyond the chain head." if (max_seq or 0) > current_head_seq else ""
 
 

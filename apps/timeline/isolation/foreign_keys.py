@@ -140,7 +140,8 @@ def _is_tenant_model(model: type[models.Model]) -> bool:
 
 
 def _build_constraint_name(model: type[models.Model], field: models.Field) -> str:
-    return f"{model._meta.db_table}_{field.name}_wall"[:63]
+    # Based on the column, so that renaming a model field does not add a second constraint.
+    return f"{model._meta.db_table}_{str(field.column).removesuffix('_id')}_wall"[:63]
 
 
 def _build_foreign_key_sql(field: models.ForeignKey) -> str:

@@ -34,7 +34,7 @@ def test_correction_reclassifies_line(rae, document):
     draft = Revision.objects.get(document=document, playbook__slug="shop-rollback")
     assert 'background: "- The shop sells bread."' in draft.content
     assert draft.edits == 1
-    assert next(line["text"] for line in document.account["lines"] if line["line"] == 7).startswith("Background")
+    assert next(line["text"] for line in document.import_report["lines"] if line["line"] == 7).startswith("Background")
     document_import.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "background" not in draft.content
@@ -127,7 +127,7 @@ def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
 
 
 def test_legacy_import_is_viewable_but_rejects_corrections(rae, document):
-    del document.account["drafts"]
+    del document.import_report["drafts"]
     document.save()
     html = browser_for(rae).get(f"/playbooks/documents/{document.pk}/").content.decode()
     assert "An earlier version read this document" in html

@@ -59,7 +59,7 @@ def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
         assert revision_numbers["vercel-deployment-rollback"] == number
         assert revision_numbers["database-restore-from-backup-2"] == number
     assert Revision.objects.get(playbook__slug="database-restore-from-backup").content == existing_text
-    assert {line["draft"] for line in document.account["lines"]} == {"", *revision_numbers}
+    assert {line["draft"] for line in document.import_report["lines"]} == {"", *revision_numbers}
 
 
 @pytest.mark.parametrize(

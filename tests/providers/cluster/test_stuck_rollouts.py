@@ -89,7 +89,7 @@ def connect(stage: Scenario, shop: Shop, serve: Serve) -> Deployment:
 
 def poll(stage: Scenario) -> Environment:
     """Read the host as the worker does."""
-    Environment.objects.update(look_at=None)
+    Environment.objects.update(next_poll_at=None)
     host_polling.poll_due()
     stage.incident.refresh_from_db()
     return stage.incident.environment
@@ -124,8 +124,8 @@ def assert_rolled_back(stage: Scenario, run: Rollback, good: Deployment, stuck: 
     assert (environment.live, environment.desired, environment.stuck_reason) == (good, None, "")
     good.refresh_from_db()
     stuck.refresh_from_db()
-    assert stuck.taken_back_by.startswith(run.reference)
-    assert not good.taken_back_by
+    assert stuck.rolled_back_by.startswith(run.reference)
+    assert not good.rolled_back_by
     assert not evaluate_gate(environment.service, environment, stuck.version).passes
     assert evaluate_gate(environment.service, environment, good.version).passes
     assert Event.objects.filter(kind="deployment.rollout_stalled", incident_id=stage.incident.pk).count() == 1
@@ -237,4 +237,4 @@ def test_manual_undo_makes_the_plan_stale(scenario: Scenario, shop: Shop, serve:
     assert poll(scenario).stuck_release is None
     assert is_stale(rollback)
     stuck.refresh_from_db()
-    assert stuck.taken_back_by
+    assert stuck.rolled_back_by

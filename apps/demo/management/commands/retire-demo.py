@@ -27,7 +27,7 @@ class Command(BaseCommand):
             path.unlink(missing_ok=True)
         (settings.DATA_DIR / "was-set-up").touch()
         self.stdout.write(f"Deactivated {people_count} demo users and revoked {token_count} tokens.")
-        administrators = Person.objects.filter(active=True, roles__rights__contains=[ADMINISTER])
+        administrators = Person.objects.filter(active=True, roles__permission_codes__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
                 f"{organisation.name} now has no administrator. To add one, run: "

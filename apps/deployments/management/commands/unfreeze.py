@@ -7,7 +7,7 @@ from django.db import transaction
 
 from apps.accounts.management.errors import as_command_error
 from apps.accounts.models import Person
-from apps.approvals.models import Question
+from apps.approvals.models import ApprovalRequest
 from apps.deployments import lifecycle
 from apps.deployments.freezes.blocked_runs import describe_lift_effects
 from apps.deployments.freezes.kill_switch import format_scope
@@ -81,8 +81,8 @@ def _list_active_freezes(person: Person, target: FreezeScope, stops: str) -> lis
         freezes = freezes.filter(service=target.service)
     if target.scope == "environment":
         freezes = freezes.filter(environment=target.environment)
-    return list(freezes.select_related("service", "environment__service", "question").order_by("created_at"))
+    return list(freezes.select_related("service", "environment__service", "approval_request").order_by("created_at"))
 
 
-def _get_open_lift_request(freeze: Freeze) -> Question | None:
-    return freeze.question if freeze.question and freeze.question.state == "open" else None
+def _get_open_lift_request(freeze: Freeze) -> ApprovalRequest | None:
+    return freeze.approval_request if freeze.approval_request and freeze.approval_request.state == "open" else None
