@@ -87,7 +87,8 @@ def _explain_no_slot(candidate: Voter, approval_request: ApprovalRequest) -> str
     needed_slugs = {role for slot in open_slots for role in slot.roles}
     if held_slugs := sorted(needed_slugs & candidate.role_slugs):
         held_names = join_names([names.get(role, role) for role in held_slugs], "and")
-        return f"As {held_names}, you do not have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
+        action = PERMISSION_LABELS[approval_request.required_permission]
+        return f"As {held_names}, you do not have permission to {action} here."
     if any(not slot.roles for slot in open_slots):
         return f"You do not have permission to {PERMISSION_LABELS[approval_request.required_permission]} here."
     return f"You do not have a required role. This request needs approval from {_format_slot_roles(open_slots, names)}."

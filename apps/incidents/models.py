@@ -91,7 +91,7 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         internal: bool = True,
     ) -> "IncidentQuerySet":
         """Apply the given filters. `state` may be `active`. Summaries are searched only if `internal`."""
-        incidents = self
+        incidents: IncidentQuerySet = self
         if state == "active":
             incidents = incidents.active()
         elif state:

@@ -71,10 +71,10 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     for event in Event.objects.filter(incident=incident, kind=events.UPDATE_DEADLINE_SET.name).order_by("seq"):
         next_update = external_updates.filter(created_at__gt=event.occurred_at).first()
         due_at, url = datetime.fromisoformat(event.details["due_at"]), f"{incident.get_absolute_url()}#update"
+        fulfilled_at = next_update.created_at if next_update else incident.resolved_at
         if next_update:
-            fulfilled_at, evidence = next_update.created_at, next_update.text
+            evidence = next_update.text
         else:
-            fulfilled_at = incident.resolved_at
             evidence = "Incident resolved" if fulfilled_at else ""
         yield FollowUp(f"Next update by {event.details['promised']}", "", due_at, fulfilled_at, evidence, url)
 
