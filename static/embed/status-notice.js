@@ -1,4 +1,4 @@
-// Shows a "We are working on it" banner at the top of your application, only during an incident.
+// Shows an "Ongoing incident" banner at the top of your application, only during an incident.
 //
 //   <script async src="https://portal.example.com/static/embed/status-notice.js" data-status="your-organisation"></script>
 //
@@ -22,8 +22,8 @@
     const message = document.createElement("p"), link = document.createElement("a");
     message.setAttribute("role", "status");
     link.href = incident.url ?? url;
-    link.textContent = "What we know";
-    message.append(`We are working on it: ${incident.title}. `, link);
+    link.textContent = "View status";
+    message.append(`Ongoing incident: ${incident.title}. `, link);
     (notice.shadowRoot ?? createShadowRoot()).replaceChildren(message);
     if (!notice.isConnected) (document.querySelector(into || "body") ?? document.body).prepend(notice);
   };
