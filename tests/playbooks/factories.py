@@ -15,7 +15,7 @@ from tests.playbooks.examples import MINIMAL_PLAYBOOK
 
 
 class RevisionFactory(DjangoModelFactory):
-    """A draft of the published example: RevisionFactory(organisation=…, content=…, published=True)."""
+    """Creates a draft of `MINIMAL_PLAYBOOK`, or of `content`. Pass `published=True` to publish it."""
 
     class Meta:
         model = Revision

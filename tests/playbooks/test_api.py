@@ -52,7 +52,7 @@ def test_validation_problems_include_line_numbers(rae):
     assert response.status_code == 422
     assert response.headers["Content-Type"] == "application/problem+json"
     assert response.json()["code"] == "invalid_playbook"
-    assert [problem["line"] for problem in response.json()["problems"]] == [7]
+    assert [problem["line"] for problem in response.json()["problems"]] == [7]  # the line of the rollback step
 
 
 @pytest.mark.parametrize(
@@ -80,6 +80,7 @@ def test_same_idempotency_key_replays_first_response(rae):
     responses = [post_draft(client, headers={"Idempotency-Key": "k1"}) for _ in range(2)]
     assert responses[0].json() == responses[1].json()
     assert Revision.objects.count() == 1
+    # Reusing the key with a different body is an error.
     assert post_draft(client, MINIMAL_PLAYBOOK + "\n", headers={"Idempotency-Key": "k1"}).status_code == 422
 
 
@@ -93,6 +94,7 @@ def test_form_body_is_rejected_with_or_without_idempotency_key(rae):
 
 def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
     client = api_client_for(rae)
+    # A "*" prefix would delete every cache key, which is a lint error.
     RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     lint_response = post_publication(client, body={"comment": "Wide."})
     assert lint_response.status_code == 422
@@ -105,6 +107,7 @@ def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
 
 
 def test_scopes_and_permissions_are_enforced(rae, ivo, sam, mavericks):
+    """Rae may edit playbooks, Ivo may only read them, and Sam has no access."""
     assert post_draft(api_client_for(rae, "read")).status_code == 403
     assert post_draft(api_client_for(ivo)).status_code == 403
     RevisionFactory(organisation=mavericks)

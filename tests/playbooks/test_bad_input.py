@@ -19,13 +19,13 @@ YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\n"
     ("text", "expected_error"),
     [
         (MINIMAL_PLAYBOOK.replace("name: Portal", "\tname: Portal", 1), "Line 3: "),
-        (MINIMAL_PLAYBOOK + "slug: again\n", "“slug” is written twice; the first one is on line 2"),
-        (YAML_BOMB + MINIMAL_PLAYBOOK, "Line 1: Anchors and aliases"),
-        (MINIMAL_PLAYBOOK.replace("version: 1", "version: !!python/object:os.system 1"), "Line 1: Tags"),
-        (MINIMAL_PLAYBOOK + "x" * 300_000, "larger than 256 KB"),
+        (MINIMAL_PLAYBOOK + "slug: again\n", "Duplicate key “slug”, first defined on line 2"),
+        (YAML_BOMB + MINIMAL_PLAYBOOK, "Line 1: YAML anchors and aliases"),
+        (MINIMAL_PLAYBOOK.replace("version: 1", "version: !!python/object:os.system 1"), "Line 1: YAML tags"),
+        (MINIMAL_PLAYBOOK + "x" * 300_000, "exceeds the 256 KB limit"),
         (MINIMAL_PLAYBOOK + "who: \x00", "Line "),
     ],
-    ids=["tab", "twice", "anchors", "tags", "large", "nothing"],
+    ids=["tab", "duplicate key", "anchors", "tags", "too large", "null byte"],
 )
 def test_invalid_text_is_reported_with_line_and_preserved(
     mavericks: Any, rae: Any, text: str, expected_error: str
@@ -37,8 +37,9 @@ def test_invalid_text_is_reported_with_line_and_preserved(
     assert expected_error in preview.content.decode()
     response = client.post(f"{DRAFT_URL}/", {"content": text})
     assert response.status_code == 422
+    # The submitted text is shown again and autosaved.
     assert "Put the previous version back" in response.content.decode()
-    assert "have not saved it" in client.get(f"{DRAFT_URL}/").content.decode()
+    assert "You have unsaved changes" in client.get(f"{DRAFT_URL}/").content.decode()
     assert Revision.objects.count() == 1
 
 

@@ -38,7 +38,7 @@ class Contradiction:
 
 CASES = {
     # C1: error rate thresholds
-    "C1 limits": Contradiction(  # S5-03 against S1-19
+    "C1 thresholds": Contradiction(  # S5-03 against S1-19
         "limits_disagree",
         "triggers: [{signal: error_rate_percent, above: 5, for_minutes: 5}]",
         ("above: 5, for_minutes: 5", "above: 1"),
@@ -51,13 +51,13 @@ CASES = {
         published_text="triggers: [{signal: Error rate percent, above: 10}]",
     ),
     # C2: who approves the same rollback
-    "C2 one against two": Contradiction(  # S1-21 against S2-11, S2-12
+    "C2 one approver versus two": Contradiction(  # S1-21 against S2-11, S2-12
         "approvals_disagree",
         "approvals: {all_of: [incident-commander], due_minutes: 5}",
         ("[incident-commander]", "[founder, client-success-lead]"),
         published_text="approvals: {all_of: [founder, client-success-lead], due_minutes: 5}",
     ),
-    "C2 nobody against two": Contradiction(  # S4-06, S5-02 against S2-11
+    "C2 no approver versus two": Contradiction(  # S4-06, S5-02 against S2-11
         "approvals_disagree",
         "approvals: {all_of: [founder, client-success-lead], by_severity: {P0: {all_of: [], told_after: [cto]}}}",
         (", by_severity: {P0: {all_of: [], told_after: [cto]}}", ""),
@@ -80,23 +80,23 @@ CASES = {
         published_steps=RESTORE_STEPS,
     ),
     # C4: detection and closure targets that the timings cannot meet
-    "C4 notice": Contradiction(  # S5-41 against S5-03
+    "C4 time to detect": Contradiction(  # S5-41 against S5-03
         "noticed_too_late",
         "triggers: [{signal: error_rate_percent, above: 5, for_minutes: 5}]\ntargets: {notice_minutes: 5}",
         ("notice_minutes: 5", "notice_minutes: 8"),
     ),
-    "C4 close": Contradiction(  # S5-44 against S5-31
+    "C4 time to close": Contradiction(  # S5-44 against S5-31
         "closed_too_early",
         "targets: {close_minutes: 15}\n"
         "verification: [{title: Watch, until_minutes: 15, items: [Read the error rate.]}]",
         ("close_minutes: 15", "close_minutes: 30"),
     ),
-    "C4 close, watched by people": Contradiction(  # S5-44 against S5-31
+    "C4 time to close with manual monitoring": Contradiction(  # S5-44 against S5-31
         "closed_too_early",
         "targets: {close_minutes: 15}\nchecklists: [{title: First, items: [Watch the graphs for 15 minutes.]}]",
         ("close_minutes: 15", "close_minutes: 30"),
     ),
-    # C5: half an hour for a vote and a restore
+    # C5: a 30-minute target that must cover both approval and a restore
     "C5 target": Contradiction(  # S2-02 against S2-12, S4-35
         "target_infeasible",
         RESTORE_POINT_INPUT + "approvals: {all_of: [cto], due_minutes: 5}\ntarget_minutes: 30\nrto_minutes: 60",
@@ -110,7 +110,7 @@ CASES = {
         ("minutes: 5", "minutes: 15"),
         published_text="update_cadence_minutes: 15",
     ),
-    "C6 promise": Contradiction(  # the cadence of S5-38 with the promise of S2-27
+    "C6 interval stated in a message": Contradiction(  # the cadence of S5-38 with the promise of S2-27
         "promise_without_timer",
         "update_cadence_minutes: 5\nmessages: [{name: Started, text: 'Started. Next update in 15 minutes.'}]",
         ("15 minutes", "{playbook.update_cadence_minutes} minutes"),
@@ -139,26 +139,26 @@ CASES = {
         steps=RESTORE_STEPS,
     ),
     # C10: reverting commits
-    "C10 by hand": Contradiction(  # S3-23 against S5-17
+    "C10 manual": Contradiction(  # S3-23 against S5-17
         "forced_push",
         "approvals: {all_of: [team-lead]}",
         ("git reset --hard and git push --force.", "git revert and git push."),
         steps="\n  - {name: Take the release back, human: Run git reset --hard and git push --force.}" + ROLLBACK_STEPS,
     ),
-    "C10 by the portal": Contradiction(  # S3-23 against S5-17
+    "C10 automated": Contradiction(  # S3-23 against S5-17
         "forced_push",
         "approvals: {all_of: [team-lead]}",
         ("code.reset_branch, with: {commit", "code.revert_pull_request, with: {pull_request"),
         steps='\n  - {name: Take it back, use: code.reset_branch, with: {commit: "{target.commit}"}}' + ROLLBACK_STEPS,
     ),
     # C11: "rollback" that is a promotion
-    "C11 by the portal": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
+    "C11 automated": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
         "promoted_back",
         "approvals: {all_of: [team-lead]}",
         ("hosting.promote", "hosting.rollback"),
         steps=ROLLBACK_STEPS.replace("hosting.rollback", "hosting.promote"),
     ),
-    "C11 by hand": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
+    "C11 manual": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
         "promoted_back",
         "approvals: {all_of: [team-lead]}",
         ("Click Promote to Production.", "Click Instant Rollback."),
@@ -172,6 +172,7 @@ def build_playbook(slug: str, body: str, steps: str) -> str:
 
 
 def get_lint_codes(text: str, case: Contradiction) -> set[str]:
+    """Lint `text` alongside the case's published playbook, if any, and return the finding codes."""
     published = (
         {"beside": parse(build_playbook("beside", case.published_text, case.published_steps))}
         if case.published_text

@@ -77,7 +77,7 @@ def test_new_field_is_inserted_in_canonical_order() -> None:
         "messages",
         "records",
     ]
-    assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3
+    assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3  # one added line per field, none removed
 
 
 def test_emptied_field_is_removed_and_adjacent_comments_remain() -> None:
@@ -101,6 +101,7 @@ def test_comments_move_with_their_step() -> None:
 
 
 def test_block_scalar_is_intact_when_next_step_moves() -> None:
+    """A line of a block scalar that starts with “#” must not be mistaken for the next step's comment."""
     text = TEXT.replace("human: Do it.\n\n", "human: |\n      Type this:\n      # and nothing else\n")
     assert parse(step_order.move(text, 2, 3)).steps[0] == parse(text).steps[0]
     assert parse(step_order.remove(text, 2)[0]).steps[0] == parse(text).steps[0]
@@ -128,7 +129,7 @@ def test_flow_style_steps_can_be_moved() -> None:
 
 
 @pytest.mark.parametrize("playbook", load_built_in(), ids=lambda playbook: playbook.definition.slug)
-def test_every_shipped_playbook_can_be_rearranged(playbook: object) -> None:
+def test_every_built_in_playbook_can_be_rearranged(playbook: object) -> None:
     text, count = playbook.text, len(playbook.definition.steps)  # type: ignore[attr-defined]
     assert step_order.move(step_order.move(text, 1, count), count, 1) == text
     fields = reader.parse_yaml(text).to_python()

@@ -30,19 +30,21 @@ def test_steps_reorder_and_unsaved_edits_survive_closed_tab(
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
+    # Move the first step down with the keyboard, then drag it back.
     page.get_by_role("link", name=STEP_NAMES[0]).focus()
     page.keyboard.press("Alt+ArrowDown")
     expect(page.get_by_role("button", name="Move step 2 down")).to_be_focused()
-    expect(page.locator("[data-live-said]")).to_have_text(f"“{STEP_NAMES[0]}” is step 2 of {len(STEP_NAMES)} now.")
+    expect(page.locator("[data-live-said]")).to_have_text(f"“{STEP_NAMES[0]}” is now step 2 of {len(STEP_NAMES)}.")
     page.locator("[data-order] > li").nth(1).drag_to(page.locator("[data-order] > li").nth(0))
     expect(page.get_by_role("heading", name=f"Step 1: {STEP_NAMES[0]}")).to_be_visible()
     assert get_step_names() == STEP_NAMES
-    page.get_by_label("What it does, in words people will read").fill("Flags off")
-    expect(page.get_by_text("for you alone")).to_be_visible()
+    # Edit the step, and close the tab once it has been autosaved.
+    page.get_by_label("Step name").fill("Flags off")
+    expect(page.get_by_text("visible only to you")).to_be_visible()
     page.close()
     reopened_page = sign_in(browser, base_url, rae)
     reopened_page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
-    expect(reopened_page.get_by_text("have not saved it")).to_be_visible()
+    expect(reopened_page.get_by_text("You have unsaved changes")).to_be_visible()
     reopened_page.get_by_role("button", name="Save draft").click()
     expect(reopened_page.get_by_role("heading", name="Step 1: Flags off")).to_be_visible()
 
@@ -51,11 +53,12 @@ def test_finding_link_selects_its_line(browser: Any, base_url: str, mavericks: A
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae)
     page.goto(f"{PLAYBOOK_URL}/draft/")
-    page.get_by_label("Playbook, as YAML").fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
+    page.get_by_label("Playbook YAML").fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     finding = page.get_by_role("listitem").filter(has_text="Step 3 would delete every key")
-    finding.get_by_role("link", name="Show the line").click()
+    finding.get_by_role("link", name="Go to line").click()
     selection_js = "(area => area.value.slice(area.selectionStart, area.selectionEnd))(document.activeElement)"
     assert 'prefix: "*"' in page.evaluate(selection_js)
+    # The gutter marks line 8 as an error.
     expect(page.locator(".code-margin .stops").filter(has_text="8")).to_be_visible()
 
 
@@ -75,14 +78,14 @@ def test_editor_buttons_work_without_javascript(browser: Any, base_url: str, mav
     page = sign_in(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     page.get_by_role("button", name="Move step 1 down").click()
-    page.get_by_role("button", name="Remove", exact=True).click()
-    page.get_by_role("button", name="Put it back").click()
+    page.get_by_role("button", name="Remove step", exact=True).click()
+    page.get_by_role("button", name="Restore step").click()
     assert get_step_names() == [STEP_NAMES[1], STEP_NAMES[0], *STEP_NAMES[2:]]
-    page.get_by_role("link", name="About it").click()
-    page.get_by_role("button", name="Add to whom to call").click()
+    page.get_by_role("link", name="Details", exact=True).click()
+    page.get_by_role("button", name="Add to contacts").click()
     page.locator("[name=contacts-0-name]").fill("Payments")
     page.get_by_role("button", name="Save draft").click()
-    expect(page.get_by_text("is saved in the draft")).to_be_visible()
+    expect(page.get_by_text("saved to the draft")).to_be_visible()
     assert parse(drafts.get_editor_content(Playbook.objects.get())[0]).contacts[0].name == "Payments"
 
 
@@ -94,14 +97,15 @@ def test_unsent_edits_can_be_restored_from_browser_storage(
     page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
     page.route("**/draft/parts/about/", lambda route: route.abort())  # stays offline, even on close
     with page.expect_event("requestfailed"):
-        page.get_by_label("Who answers for it").fill("Rae")
+        page.get_by_role("textbox", name="Owner").fill("Rae")
     storage_state = page.context.storage_state()
     page.context.close()
+    # The server never received the edit, so only browser storage can restore it.
     reopened_page = sign_in(browser, base_url, rae, storage_state=storage_state)
     reopened_page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
-    expect(reopened_page.get_by_label("Who answers for it")).to_have_value("")
-    reopened_page.get_by_role("button", name="Put it back").click()
-    expect(reopened_page.get_by_label("Who answers for it")).to_have_value("Rae")
+    expect(reopened_page.get_by_role("textbox", name="Owner")).to_have_value("")
+    reopened_page.get_by_role("button", name="Restore changes").click()
+    expect(reopened_page.get_by_role("textbox", name="Owner")).to_have_value("Rae")
     reopened_page.get_by_role("button", name="Save draft").click()
-    expect(reopened_page.get_by_text("is saved in the draft")).to_be_visible()
-    expect(reopened_page.get_by_text("could not be sent")).to_have_count(0)
+    expect(reopened_page.get_by_text("saved to the draft")).to_be_visible()
+    expect(reopened_page.get_by_text("This browser has unsaved changes")).to_have_count(0)

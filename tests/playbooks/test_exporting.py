@@ -21,6 +21,7 @@ def test_export_round_trips():
 
 
 def test_content_hash_ignores_formatting():
+    # `continue` is the default for a message step, and a key without a value is ignored.
     reformatted = MINIMAL_PLAYBOOK.replace("on_failure: continue", "usual_seconds: ")
     assert writer.content_hash(parse(reformatted + "# a comment\n")) == writer.content_hash(parse(MINIMAL_PLAYBOOK))
     changed = MINIMAL_PLAYBOOK.replace("share:", "share2:")

@@ -51,16 +51,16 @@ def test_preview_updates_while_typing_and_publish_creates_revision(browser, base
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae, "phone")
     page.goto(f"{PLAYBOOK_URL}/draft/")
-    editor = page.get_by_label("Playbook, as YAML")
+    editor = page.get_by_label("Playbook YAML")
     editor.fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     expect(page.get_by_text("Step 3 would delete every key.")).to_be_visible()
     expect(page.get_by_role("button", name="Publish revision 2")).to_be_disabled()
     editor.fill(MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"'))
-    expect(page.get_by_text("Step 3 deletes less:")).to_be_visible()
+    expect(page.get_by_text("Step 3 deletes fewer keys:")).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") <= VIEWPORT_SIZES["phone"][0]
-    page.get_by_label("What changed and why").fill("Only one kind of link.")
+    page.get_by_label("Change description").fill("Only one kind of link.")
     page.get_by_role("button", name="Publish revision 2").click()
-    expect(page.get_by_text("Revision 2 is published")).to_be_visible()
+    expect(page.get_by_text("Revision 2 published")).to_be_visible()
     assert Playbook.objects.get().published.number == 2
 
 
@@ -68,28 +68,28 @@ def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/3/")
-    page.get_by_label("If it fails", exact=True).select_option("continue")
+    page.get_by_label("On failure", exact=True).select_option("continue")
     page.get_by_role("button", name="Save draft").click()
-    expect(page.get_by_text("a failure now lets the run go on")).to_be_visible()
-    page.get_by_role("link", name="text", exact=True).click()
-    page.get_by_label("What changed and why").fill("The cache may wait.")
+    expect(page.get_by_text("failure handling changed from “halt the run” to “continue”")).to_be_visible()
+    page.get_by_role("link", name="YAML tab", exact=True).click()
+    page.get_by_label("Change description").fill("The cache may wait.")
     page.get_by_role("button", name="Publish revision 2").click()
-    expect(page.get_by_text("Revision 2 is published")).to_be_visible()
+    expect(page.get_by_text("Revision 2 published")).to_be_visible()
     page.goto(f"{PLAYBOOK_URL}/revisions/1/")
-    page.get_by_role("button", name="Take revision 1 up again").click()
+    page.get_by_role("button", name="Restore revision 1").click()
     assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
 
 
-def test_a_document_is_corrected_on_a_phone_without_javascript(browser, base_url, rae):
+def test_import_can_be_corrected_on_phone_without_javascript(browser, base_url, rae):
     clear_cache_step = "Clear it: `redis-cli --scan --pattern 'share:*' | xargs redis-cli unlink`"
     text = f"# Shop rollback\n1. {clear_cache_step}\n2. We sell bread.\n".encode()
     document = document_import.create_from_upload(rae.organisation, by=rae, data=text)
     page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"/playbooks/documents/{document.pk}/")
-    page.get_by_text("Correct line 3").click()
+    page.get_by_text("Reclassify line 3").click()
     page.get_by_role("button", name="Background").locator("visible=true").click()
     expect(page.get_by_text("1 draft with 1 step from")).to_be_visible()
-    page.get_by_role("button", name="The portal can: Delete the cache").click()
-    expect(page.get_by_text("The portal does it")).to_be_visible()
+    page.get_by_role("button", name="Automate: Delete cache keys").click()
+    expect(page.get_by_text("Automated")).to_be_visible()
     draft = parse(Revision.objects.get(document=document).content)
     assert (draft.steps[0].use, draft.background) == ("cache.delete_prefix", "- We sell bread.")

@@ -8,6 +8,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from tests.playbooks.examples import FULL_PLAYBOOK
 
+# Inputs: impact (required text), scope (choice), links (list), restore_to (time), corrupted (yes/no), share (number).
 PLAYBOOK = parse(FULL_PLAYBOOK)
 
 
@@ -20,7 +21,7 @@ def test_defaults_apply_to_missing_inputs():
 
 def test_explicitly_empty_input_stays_empty():
     inputs = resolve_inputs(PLAYBOOK, {"impact": "none", "links": [], "corrupted": "", "scope": ""})
-    assert (inputs["links"], inputs["corrupted"], inputs["scope"]) == ([], "", "some")
+    assert (inputs["links"], inputs["corrupted"], inputs["scope"]) == ([], "", "some")  # except a choice
 
 
 def test_defaults_are_validated_like_user_input():
@@ -96,4 +97,4 @@ def test_number_accepts_pull_request_references_and_decimal_comma(user_input, ex
 def test_ambiguous_number_is_rejected(user_input):
     with pytest.raises(InvalidPlaybookError) as exc_info:
         resolve_inputs(PLAYBOOK, {"impact": "a", "share": user_input})
-    assert [problem.message for problem in exc_info.value.problems] == ["This must be a number, for example 12.5."]
+    assert [problem.message for problem in exc_info.value.problems] == ["Enter a number, for example 12.5."]

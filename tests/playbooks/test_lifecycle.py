@@ -59,6 +59,7 @@ def test_publishing_activates_revision_and_makes_it_immutable(mavericks, rae):
     revision.refresh_from_db()
     assert (revision.state, revision.published_by, revision.comment) == ("published", rae, "First one.")
     assert revision.playbook.published == revision
+    # Immutability is enforced by the database as well as by the application.
     with pytest.raises(DatabaseError), transaction.atomic():
         Revision.objects.filter(pk=revision.pk).update(content="x")
     with pytest.raises(ApplicationError) as exc_info:
@@ -96,12 +97,13 @@ def test_superseded_draft_cannot_be_published(mavericks, rae):
 
 def test_concurrent_edit_is_not_overwritten(mavericks, rae):
     revision = RevisionFactory(organisation=mavericks)
+    # Both edits start from the same version (`edits=0`), so the second one is stale.
     lifecycle.revise(revision, by=rae, content=LONGER_TIMEOUT_PLAYBOOK, edits=0)
     with pytest.raises(ApplicationError) as exc_info:
         lifecycle.revise(revision, by=rae, content=DELETE_ALL_PLAYBOOK, edits=0)
     assert exc_info.value.code == "changed_meanwhile"
     assert exc_info.value.extra["edits"] == 1
-    assert "Step 3 deletes more: prefix was share:, now *." in exc_info.value.extra["difference"]
+    assert "Step 3 deletes more keys: prefix changed from share: to *." in exc_info.value.extra["difference"]
     with pytest.raises(ApplicationError):
         lifecycle.publish(revision, by=rae, comment="Unread.", edits=0)
     revision.refresh_from_db()
@@ -127,6 +129,7 @@ def test_earlier_revision_can_be_restored_as_draft(mavericks, rae):
 
 
 def test_changes_require_edit_permission(mavericks, ivo, sam, mallory):
+    """A read-only user, a stakeholder and another organisation's admin are all denied."""
     revision = RevisionFactory(organisation=mavericks)
     for person in (ivo, sam, mallory):
         for action in (

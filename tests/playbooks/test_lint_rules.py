@@ -15,21 +15,27 @@ HEADER = "version: 1\nslug: shop\nname: Shop\n"
 ROLLBACK_STEP = '  - {name: Go back, use: hosting.rollback, with: {deployment: "{target.reference}"}}\n'
 CHECK_STEP = "  - {name: It answers, check: {path: /}}\n"
 RESTORE_STEP = "  - {name: Restore, use: database.restore, with: {time: '2026-03-01T02:15:00Z'}}\n"
+# Maps each role to the user who holds it. No one is the founder, and Ivo holds two roles.
 TEAM = {"incident-commander": "ivo", "technical-lead": "tess", "cto": "cleo", "founder": "", "on-call-engineer": "ivo"}
 
 
-def get_findings(text: str, around: OrganisationContext | None = None) -> list[Finding]:
+def get_findings(text: str, organisation_context: OrganisationContext | None = None) -> list[Finding]:
     """Lint a playbook with these fields, adding default steps if it has none."""
     steps = "" if "steps:" in text else f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}"
-    catalogue = get_installed_catalogue() if around is None else build_team_catalogue(around)
+    catalogue = (
+        get_installed_catalogue() if organisation_context is None else build_team_catalogue(organisation_context)
+    )
     return list(build_report(parse(f"{HEADER}{text}\n{steps}"), catalogue).findings)
 
 
-def build_team_catalogue(around: OrganisationContext) -> Catalogue:
+def build_team_catalogue(organisation_context: OrganisationContext) -> Catalogue:
     holders = {role: frozenset({person} - {""}) for role, person in TEAM.items()}
-    return replace(get_installed_catalogue(), people_roles=frozenset(TEAM), context=replace(around, holders=holders))
+    return replace(
+        get_installed_catalogue(), people_roles=frozenset(TEAM), context=replace(organisation_context, holders=holders)
+    )
 
 
+# Each case is (YAML appended to the three-line HEADER, finding code, line number).
 FLAGGED_CASES = [
     # unresolved placeholders
     ("messages: [{name: A, text: 'Because of [Brief description]'}]", "looks_unresolved", 4),
@@ -230,11 +236,11 @@ def test_valid_playbook_has_no_findings(text: str) -> None:
             "leads_nowhere",
             "The playbook “half-done” is not offered: nothing of it is in use.",
         ),
-        ("review_every_days: 90", "stale", "It should have been read again 10 days ago."),
+        ("review_every_days: 90", "stale", "Review was due 10 days ago."),
     ],
 )
 def test_organisation_specific_problems_are_reported(text: str, code: str, message: str) -> None:
-    stale = (("review_every_days", "It should have been read again 10 days ago."),) if "review_every" in text else ()
+    stale = (("review_every_days", "Review was due 10 days ago."),) if "review_every" in text else ()
     findings = get_findings(text, OrganisationContext(playbooks={"half-done": None}, stale=stale))
     assert [(finding.code, finding.message[: len(message)]) for finding in findings] == [(code, message)]
 

@@ -29,7 +29,7 @@ STEP = """\
 def test_lint_cost_grows_linearly() -> None:
     _count_lint_calls(steps=2, others=2)  # warms per-process caches
     small, large = _count_lint_calls(steps=100, others=50), _count_lint_calls(steps=200, others=100)
-    assert large < 2.1 * small
+    assert large < 2.1 * small  # twice the input, with a 5% margin
 
 
 def test_other_playbooks_are_loaded_once(mavericks: Organisation, django_assert_num_queries: Any) -> None:

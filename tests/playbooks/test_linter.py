@@ -74,7 +74,7 @@ def test_invalid_step_is_reported(step, code, level):
     text = f"{HEADER}steps:\n  - {step}\n{CHECK_STEP}"
     findings = [finding for finding in lint(parse(text), CATALOGUE) if finding.code == code]
     assert [finding.level for finding in findings][:1] == [level]
-    assert findings[0].line == 6
+    assert findings[0].line == 6  # the first step, after the four-line header and "steps:"
     assert findings[0].step == 1
 
 
@@ -124,7 +124,7 @@ def test_errors_sort_first_and_format_as_sentences():
     )
     first_finding = lint(parse(text), CATALOGUE)[0]
     assert str(first_finding).startswith(
-        "error: line 8: Step 3 would delete every key. The prefix “*” matches everything."
+        "error: line 8: Step 3 would delete every key. The prefix “*” matches all keys."
     )
 
 
@@ -141,6 +141,7 @@ def test_valid_provider_check_has_no_errors(check):
 
 
 def test_window_is_valid_if_any_provider_supports_it():
+    """`ForeignProvider` has a five-minute resolution; a second provider supports the two-minute window."""
     minute_check = replace(LOSS_SHARE, resolution_seconds=60)
     minute_provider = type("Finer", (ForeignProvider,), {"checks": (minute_check,)})()
     catalogue = replace(
@@ -149,7 +150,7 @@ def test_window_is_valid_if_any_provider_supports_it():
     text = (
         f"{HEADER}steps:\n  - {{name: A, check: {{use: metrics.loss_share, with: {{window_minutes: 2, below: 1}}}}}}\n"
     )
-    assert "only for windows of 5 minutes" in lint(parse(text), CATALOGUE)[0].message
+    assert "requires a window of at least 5 minutes" in lint(parse(text), CATALOGUE)[0].message
     assert not [finding for finding in lint(parse(text), catalogue) if finding.level == "error"]
 
 
@@ -170,5 +171,5 @@ def test_step_description_lists_providers_that_accept_its_parameters():
         f"version: 1\nslug: told\nname: Told\napprovals: {{any_of: [cto]}}\nsteps:\n  - {email_step}\n  - {http_step}\n"
     )
     email_description, http_description = (row["what"] for row in build_step_rows(parse(text)))
-    assert email_description == "Resend or Mail server (SMTP): Send a mail"
-    assert http_description == "HTTP: Send an HTTP request and judge its answer"
+    assert email_description == "Resend or Email server (SMTP): Send an email"
+    assert http_description == "HTTP: Send an HTTP request and validate the response"

@@ -41,7 +41,7 @@ THIS, HOTFIX, LATER = Recommendation.THIS, Recommendation.HOTFIX, Recommendation
         ("errors", 10, "", set(), set()),  # not above ten, so no row matches
     ],
 )
-def test_derrimut_matrix(symptom, percent, severity, remedies, playbooks):
+def test_derrimut_matrix_maps_symptoms_to_severity_and_playbook(symptom, percent, severity, remedies, playbooks):
     verdict = assess(parse_matrix(*DERRIMUT), Symptoms(Symptom(symptom), percent))
     assert (verdict.severity, verdict.recommendations, verdict.playbooks) == (severity, remedies, playbooks)
     assert not verdict.conflicts
@@ -57,14 +57,15 @@ def test_derrimut_matrix(symptom, percent, severity, remedies, playbooks):
         (None, "", None, set()),
     ],
 )
-def test_pulse_matrix(percent, severity, minutes, remedies):
+def test_pulse_matrix_maps_affected_users_to_severity(percent, severity, minutes, remedies):
     verdict = assess(parse_matrix(*PULSE), Symptoms(Symptom.ERRORS, percent))
     assert (verdict.severity, verdict.respond_minutes, verdict.recommendations) == (severity, minutes, remedies)
+    # Without a percentage, none of the four rules can be evaluated.
     assert verdict.undetermined_count == (4 if percent is None else 0)
 
 
 @pytest.mark.parametrize(
-    ("answers", "rolls_back"),
+    ("symptoms", "rolls_back"),
     [
         (Symptoms(Symptom.FEATURE, 5, fix_minutes=241, workaround=True), True),
         (Symptoms(Symptom.FEATURE, 26, fix_minutes=30, workaround=True), True),
@@ -76,12 +77,12 @@ def test_pulse_matrix(percent, severity, minutes, remedies):
         (Symptoms(Symptom.FEATURE, 5, fix_minutes=240, workaround=True), False),
     ],
 )
-def test_partpulse_rolls_back_if_any_criterion_is_met(answers, rolls_back):
-    assert bool(assess(parse_matrix(*PARTPULSE), answers).playbooks) is rolls_back
+def test_partpulse_rolls_back_if_any_criterion_is_met(symptoms, rolls_back):
+    assert bool(assess(parse_matrix(*PARTPULSE), symptoms).playbooks) is rolls_back
 
 
 @pytest.mark.parametrize(
-    ("team", "answers", "severity", "playbooks"),
+    ("team", "symptoms", "severity", "playbooks"),
     [
         ("derrimut", Symptoms(Symptom.OUTAGE), "P0", {"derrimut-vercel-rollback"}),
         ("derrimut", Symptoms(Symptom.DATA), "P0", {"derrimut-database-restore"}),
@@ -92,24 +93,34 @@ def test_partpulse_rolls_back_if_any_criterion_is_met(answers, rolls_back):
         ("pulse", Symptoms(Symptom.FEATURE, 50), "P1", {"pulse-feature-flag"}),
         ("pulse", Symptoms(Symptom.FEATURE, 10), "P2", {"pulse-feature-flag"}),
         ("pulse", Symptoms(Symptom.FEATURE, 1), "P3", set()),
-        ("partpulse", Symptoms(Symptom.FEATURE, 5, 241, workaround=True), "P2", {"partpulse-dashboard-rollback"}),
-        ("partpulse", Symptoms(Symptom.FEATURE, 11, 240, workaround=True), "P2", {"partpulse-dashboard-rollback"}),
-        ("partpulse", Symptoms(Symptom.FEATURE, 5, 240), "P2", {"partpulse-dashboard-rollback"}),
-        ("partpulse", Symptoms(Symptom.FEATURE, 5, 240, workaround=True), "", set()),
+        (
+            "partpulse",
+            Symptoms(Symptom.FEATURE, percent=5, fix_minutes=241, workaround=True),
+            "P2",
+            {"partpulse-dashboard-rollback"},
+        ),
+        (
+            "partpulse",
+            Symptoms(Symptom.FEATURE, percent=11, fix_minutes=240, workaround=True),
+            "P2",
+            {"partpulse-dashboard-rollback"},
+        ),
+        ("partpulse", Symptoms(Symptom.FEATURE, percent=5, fix_minutes=240), "P2", {"partpulse-dashboard-rollback"}),
+        ("partpulse", Symptoms(Symptom.FEATURE, percent=5, fix_minutes=240, workaround=True), "", set()),
     ],
 )
-def test_shipped_playbooks_match_team_procedure(team, answers, severity, playbooks):
+def test_shipped_playbooks_match_team_procedure(team, symptoms, severity, playbooks):
     team_rows = build_matrix(
         playbook.definition for playbook in load_built_in() if team in playbook.definition.fits.organisations
     )
-    verdict = assess(team_rows, answers)
+    verdict = assess(team_rows, symptoms)
     assert (verdict.severity, verdict.playbooks) == (severity, playbooks)
 
 
 def test_strictest_conflicting_row_wins_and_conflict_is_reported():
     verdict = assess(parse_matrix(*DERRIMUT, *PULSE), Symptoms(Symptom.SLOW, 60))
     assert (verdict.severity, verdict.deciding_row.rule.issue) == ("P0", "Critical")
-    assert {(clash.stricter.rule.issue, clash.milder.rule.issue) for clash in verdict.conflicts} == {
+    assert {(conflict.stricter.rule.issue, conflict.milder.rule.issue) for conflict in verdict.conflicts} == {
         ("Critical", "Performance degradation")
     }
 
@@ -122,8 +133,11 @@ def test_row_records_its_source_line():
 def test_team_matrices_have_no_internal_conflicts():
     for texts in (DERRIMUT, PULSE, PARTPULSE):
         assert find_conflicts(parse_matrix(*texts)) == []
+    # Control: a copy that downgrades every P1 rule conflicts with the original.
     conflicting_text = DERRIMUT[0].replace("slug: vercel", "slug: other").replace("severity: P1", "severity: P2")
-    assert {clash.stricter.rule.issue for clash in find_conflicts(parse_matrix(DERRIMUT[0], conflicting_text))} == {
+    assert {
+        conflict.stricter.rule.issue for conflict in find_conflicts(parse_matrix(DERRIMUT[0], conflicting_text))
+    } == {
         "Error rate >10%",
         "Major feature broken",
         "Performance degradation",
@@ -165,6 +179,7 @@ CATCH_ALL_P0 = {"severity": "P0"}
     ],
 )
 def test_exception_overrides_general_rule_and_unreachable_milder_row_conflicts(broad, narrow, expected_severity):
+    """Severities are compared as strings, so a lower value ("P0") is more severe."""
     rows = [MatrixRow(DecisionRule("rule", **broad), "a", "A"), MatrixRow(DecisionRule("narrow", **narrow), "b", "B")]
     verdict = assess(rows, Symptoms(Symptom.SLOW, 10))
     assert verdict.severity == expected_severity
@@ -177,7 +192,7 @@ def test_exception_overrides_general_rule_and_unreachable_milder_row_conflicts(b
 def test_matrix_lists_percentage_thresholds():
     assert get_percent_boundaries(parse_matrix(*PULSE)) == (1, 10, 50, 100)
     assert get_percent_boundaries(parse_matrix(*PARTPULSE)) == (25, 100)
-    assert get_percent_boundaries([]) == (1, 10, 50, 100)
+    assert get_percent_boundaries([]) == (1, 10, 50, 100)  # the defaults
 
 
 percents = st.integers(0, 100)
@@ -186,6 +201,7 @@ limits_and_severities = st.lists(st.tuples(st.none() | percents, st.sampled_from
 
 @given(limits_and_severities, percents, percents)
 def test_severity_is_monotonic_without_upper_bounds(rule_specs, percent_a, percent_b):
+    """More affected users never lowers the severity. "P9" stands for no match, which is the mildest outcome."""
     rows = [
         MatrixRow(DecisionRule("x", above_percent=limit, severity=severity), "a", "A") for limit, severity in rule_specs
     ]

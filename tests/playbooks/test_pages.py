@@ -38,7 +38,7 @@ def test_list_shows_published_revision_and_draft(mavericks, ivo):
 
 
 def test_empty_list_shows_placeholder(rae):
-    assert "There is no playbook yet." in browser_for(rae).get("/playbooks/").content.decode()
+    assert "No playbooks yet." in browser_for(rae).get("/playbooks/").content.decode()
 
 
 @pytest.mark.parametrize(
@@ -52,14 +52,14 @@ def test_every_playbook_can_be_shown_edited_and_compared(mavericks, rae, content
         assert client.get(url).status_code == 200
 
 
-def test_a_playbook_is_edited_into_a_new_revision_and_published(mavericks, rae):
+def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
     first_revision = RevisionFactory(organisation=mavericks, published=True)
     client = browser_for(rae)
     page = client.get(f"{PLAYBOOK_URL}/draft/")
     assert "Publish revision 2" in page.content.decode()
     assert save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page).status_code == 302
     page = client.get(f"{PLAYBOOK_URL}/draft/")
-    assert "Step 4 waits longer:" in page.content.decode()
+    assert "Step 4 check timeout increased" in page.content.decode()
     response = save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page, deed="publish", comment="The portal starts slowly.")
     assert response.headers["Location"] == f"{PLAYBOOK_URL}/"
     second_revision = Revision.objects.get(number=2)
@@ -81,7 +81,7 @@ def test_rejected_publication_shows_error_and_saves_nothing(mavericks, rae):
     client = browser_for(rae)
     for content, comment, expected_error in (
         (DELETE_ALL_PLAYBOOK, "Wide.", "would delete every key"),
-        (LONGER_TIMEOUT_PLAYBOOK, "", "Say in a comment"),
+        (LONGER_TIMEOUT_PLAYBOOK, "", "Enter a change description"),
     ):
         response = save_draft(client, content, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment=comment)
         assert response.status_code == 422
@@ -107,8 +107,9 @@ def test_concurrent_edit_returns_conflict_with_diff(mavericks, rae, ada):
     assert save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0]).status_code == 302
     conflict = save_draft(ada_client, DELETE_ALL_PLAYBOOK, pages[1])
     assert conflict.status_code == 409
-    assert "Step 3 deletes more:" in conflict.content.decode()
+    assert "Step 3 deletes more keys:" in conflict.content.decode()
     assert Revision.objects.get(number=2).content == LONGER_TIMEOUT_PLAYBOOK
+    # Saving again from the conflict page overwrites the other draft.
     assert save_draft(ada_client, DELETE_ALL_PLAYBOOK, conflict).status_code == 302
     assert Revision.objects.get(number=2).content == DELETE_ALL_PLAYBOOK
 
@@ -121,8 +122,9 @@ def test_stale_edit_conflicts_with_newly_published_revision(mavericks, rae, ada)
     stale_text = MINIMAL_PLAYBOOK.replace("Tell the team", "Tell everybody")
     conflict = save_draft(ada_client, stale_text, pages[1])
     assert conflict.status_code == 409
-    assert "Step 4 waits" in conflict.content.decode()
+    assert "Step 4 check timeout decreased" in conflict.content.decode()
     assert Revision.objects.count() == 2
+    # Saving again from the conflict page succeeds.
     assert save_draft(ada_client, stale_text, conflict).status_code == 302
 
 
@@ -132,19 +134,19 @@ def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
     html = client.post(f"{PLAYBOOK_URL}/preview/", {"content": DELETE_ALL_PLAYBOOK}).content.decode()
     assert html.strip().startswith('<div id="preview"')
     assert "Line 8: Step 3 would delete every key." in html
-    assert "Step 3 deletes more:" in html
-    assert "1 finding stops publishing" in html
+    assert "Step 3 deletes more keys:" in html
+    assert "1 error blocks publishing" in html
     assert "Line 1:" in client.post("/playbooks/preview/", {"content": "- a"}).content.decode()
     assert Revision.objects.count() == 1
 
 
-def test_a_new_playbook_is_saved_as_a_draft(mavericks, rae):
+def test_new_playbook_is_saved_as_draft(mavericks, rae):
     client = browser_for(rae)
     text = re.search(r"<textarea[^>]*>\s*(.*?)</textarea>", client.get("/playbooks/new/").content.decode(), re.S)[1]
     content = text.replace("&quot;", '"')
     response = client.post("/playbooks/drafts/", {"content": content})
     assert response.headers["Location"] == "/playbooks/my-rollback/draft/"
-    assert client.post("/playbooks/drafts/", {"content": content}).status_code == 409
+    assert client.post("/playbooks/drafts/", {"content": content}).status_code == 409  # slug is taken
 
 
 def test_revision_page_publishes_restores_and_discards(mavericks, rae):
@@ -155,7 +157,7 @@ def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     client.post(f"{PLAYBOOK_URL}/revisions/1/publication/", form_data)
     assert Playbook.objects.get().published.number == 1
     RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK, published=True)
-    assert "waits longer" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
+    assert "check timeout increased" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
     assert client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/"
     assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
     client.post(f"{PLAYBOOK_URL}/revisions/3/disposal/")
@@ -175,6 +177,7 @@ def test_playbook_text_is_escaped(mavericks, rae):
 
 
 def test_pages_enforce_permissions_and_tenant_isolation(mavericks, ivo, sam, mallory):
+    """Ivo has read-only access, Sam has none, and Mallory belongs to another organisation."""
     RevisionFactory(organisation=mavericks, published=True)
     assert browser_for(ivo).get(f"{PLAYBOOK_URL}/").status_code == 200
     assert browser_for(ivo).get(f"{PLAYBOOK_URL}/draft/").status_code == 403

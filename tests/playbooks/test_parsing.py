@@ -105,69 +105,73 @@ def test_json_and_yaml_parse_to_same_playbook():
     [
         ("", 1, "empty"),
         ("- a", 1, "mapping"),
-        (HEADER, 1, "needs “steps”"),
+        (HEADER, 1, "requires “steps”"),
         (HEADER + "steps: []\n", 4, "at least one step"),
-        ("slug: a\nname: A\n" + STEPS, 1, "needs “version”"),
+        ("slug: a\nname: A\n" + STEPS, 1, "requires “version”"),
         ("version: 2\nslug: a\nname: A\n" + STEPS, 1, "must be 1"),
         ("version: true\nslug: a\nname: A\n" + STEPS, 1, "must be 1"),
-        ("version: 1\nslug: A b\nname: A\n" + STEPS, 2, "small letters"),
+        ("version: 1\nslug: A b\nname: A\n" + STEPS, 2, "lowercase letters"),
         (HEADER + "nmae: x\n" + STEPS, 4, "Did you mean “name”?"),
-        (HEADER + "name: B\n" + STEPS, 4, "written twice; the first one is on line 3"),
-        (HEADER + "owner: &x a\n" + STEPS, 4, "Anchors"),
-        (HEADER + "owner: *x\n" + STEPS, 4, "Anchors"),
-        (HEADER + "owner: !!python/object:os.system a\n" + STEPS, 4, "Tags"),
-        (HEADER + "owner: ! a\n" + STEPS, 4, "Tags"),
-        (HEADER + "target_minutes: .nan\n" + STEPS, 4, "not a number"),
-        (HEADER + "target_minutes: -.inf\n" + STEPS, 4, "not a number"),
-        (HEADER + "target_minutes: 1e999\n" + STEPS, 4, "not a number"),
+        (HEADER + "name: B\n" + STEPS, 4, "Duplicate key “name”, first defined on line 3"),
+        (HEADER + "owner: &x a\n" + STEPS, 4, "YAML anchors"),
+        (HEADER + "owner: *x\n" + STEPS, 4, "YAML anchors"),
+        (HEADER + "owner: !!python/object:os.system a\n" + STEPS, 4, "YAML tags"),
+        (HEADER + "owner: ! a\n" + STEPS, 4, "YAML tags"),
+        (HEADER + "target_minutes: .nan\n" + STEPS, 4, "must be a finite number"),
+        (HEADER + "target_minutes: -.inf\n" + STEPS, 4, "must be a finite number"),
+        (HEADER + "target_minutes: 1e999\n" + STEPS, 4, "must be a finite number"),
         (HEADER + "target_minutes: 9999999999999999\n" + STEPS, 4, "too large"),
-        (HEADER + "target_minutes: true\n" + STEPS, 4, "whole number"),
-        (HEADER + "target_minutes: 0\n" + STEPS, 4, "from 1 to"),
+        (HEADER + "target_minutes: true\n" + STEPS, 4, "must be an integer"),
+        (HEADER + "target_minutes: 0\n" + STEPS, 4, "between 1 and"),
         (HEADER + 'owner: "a\\u0000b"\n' + STEPS, 4, "U+0000"),
         (HEADER + 'owner: "a\\u202eb"\n' + STEPS, 4, "U+202E"),
-        (HEADER + 'owner: "\\U00110000"\n' + STEPS, None, "no text may hold"),
-        (HEADER + "owner: \x07\n" + STEPS, 4, "no text may hold"),
-        (HEADER + STEPS + "---\na: 1\n", 6, "one document"),
-        ("%YAML 1.1\n---\n" + HEADER + STEPS, 2, "Directives"),
-        (HEADER + "? [a]\n: b\n" + STEPS, 4, "field name"),
-        (HEADER + "owner: a: b\n" + STEPS, 4, "not readable as YAML"),
-        (HEADER + "owner: [a]\n" + STEPS, 4, "must be a text"),
+        (HEADER + 'owner: "\\U00110000"\n' + STEPS, None, "unsupported character or escape"),
+        (HEADER + "owner: \x07\n" + STEPS, 4, "unsupported character or escape"),
+        (HEADER + STEPS + "---\na: 1\n", 6, "single YAML document"),
+        ("%YAML 1.1\n---\n" + HEADER + STEPS, 2, "YAML directives"),
+        (HEADER + "? [a]\n: b\n" + STEPS, 4, "Field names must be plain strings"),
+        (HEADER + "owner: a: b\n" + STEPS, 4, "Invalid YAML"),
+        (HEADER + "owner: [a]\n" + STEPS, 4, "must be a string"),
         (HEADER + "owner: 2.30\n" + STEPS, 4, "in quotes"),
         (HEADER + "approvals: {all_of: [a], any_of: [b]}\n" + STEPS, 4, "not both"),
-        (HEADER + "approvals: {all_of: }\n" + STEPS, 4, "really nobody"),
+        (HEADER + "approvals: {all_of: }\n" + STEPS, 4, "“all_of” has no value"),
         (HEADER + "approvals: {any_of: []}\n" + STEPS, 4, "at least one role"),
-        (HEADER + "approvals: {any_of: [a], needed: 2}\n" + STEPS, 4, "only 1 roles"),
-        (HEADER + "approvals: {all_of: [a], needed: 1}\n" + STEPS, 4, "belongs to"),
+        (HEADER + "approvals: {any_of: [a], needed: 2}\n" + STEPS, 4, "exceeds the number of roles"),
+        (HEADER + "approvals: {all_of: [a], needed: 1}\n" + STEPS, 4, "can only be used with “any_of”"),
         (HEADER + "inputs: {a: {kind: choice}}\n" + STEPS, 4, "choices"),
-        (HEADER + "inputs: {A: {}}\n" + STEPS, 4, "small letters"),
-        (HEADER + "triggers: [{above: 3}]\n" + STEPS, 4, "needs “text” or “signal”"),
+        (HEADER + "inputs: {A: {}}\n" + STEPS, 4, "lowercase letters"),
+        (HEADER + "triggers: [{above: 3}]\n" + STEPS, 4, "requires “text” or “signal”"),
         (HEADER + "triggers: [{signal: a, use: errors}]\n" + STEPS, 4, "<connection role>.<check>"),
         (HEADER + "links: [{title: a, url: 'javascript:alert(1)'}]\n" + STEPS, 4, "https://"),
-        (HEADER + "links: [{title: a, url: 'https://a/', playbook: b}]\n" + STEPS, 4, "not to both"),
-        (HEADER + "contacts: [{name: a, email: nobody}]\n" + STEPS, 4, "one address"),
-        (HEADER + "language: English please\n" + STEPS, 4, "like en"),
+        (HEADER + "links: [{title: a, url: 'https://a/', playbook: b}]\n" + STEPS, 4, "not both"),
+        (HEADER + "contacts: [{name: a, email: nobody}]\n" + STEPS, 4, "single email address"),
+        (HEADER + "language: English please\n" + STEPS, 4, "must be a language code"),
         (HEADER + "recovery: {reach: planet}\n" + STEPS, 4, "must be one of"),
-        (HEADER + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEPS, 4, "may hold"),
+        (HEADER + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEPS, 4, "Each entry in “wrong” must be one of"),
         (HEADER + "decisions: [{issue: a, severity: P9}]\n" + STEPS, 4, "P0, P1, P2, P3"),
         (HEADER + "decisions: [{issue: a, above_percent: 50, up_to_percent: 10}]\n" + STEPS, 4, "less than"),
-        (HEADER + "decisions: [{issue: a, above_percent: 101}]\n" + STEPS, 4, "from 0 to 100"),
+        (HEADER + "decisions: [{issue: a, above_percent: 101}]\n" + STEPS, 4, "between 0 and 100"),
         (HEADER + "approvals: {any_of: [a], ladder: [{minutes: 5}]}\n" + STEPS, 4, "“minutes” and “roles”"),
-        (HEADER + "verification: [{title: a, items: [b]}]\n" + STEPS, 4, "needs “until_minutes”"),
+        (HEADER + "verification: [{title: a, items: [b]}]\n" + STEPS, 4, "requires “until_minutes”"),
         (
             HEADER + "verification: [{title: a, from_minutes: 5, until_minutes: 5, items: [b]}]\n" + STEPS,
             4,
-            "ends after",
+            "must be greater than “from_minutes”",
         ),
-        (HEADER + "verification: [{title: a, until_minutes: 5}]\n" + STEPS, 4, "needs “checks”"),
-        (HEADER + "verification: [{title: a, until_minutes: 5, checks: [{name: b, human: c}]}]\n" + STEPS, 4, "looks"),
+        (HEADER + "verification: [{title: a, until_minutes: 5}]\n" + STEPS, 4, "requires “checks”"),
+        (
+            HEADER + "verification: [{title: a, until_minutes: 5, checks: [{name: b, human: c}]}]\n" + STEPS,
+            4,
+            "Stages are read-only",
+        ),
         (HEADER + "checklists: [{title: t, items: [{id: x, text: a}, {id: x, text: b}]}]\n" + STEPS, 4, "“x”"),
-        (HEADER + "messages: [{name: a, text: a}, {name: a, text: a}]\n" + STEPS, 4, "already a message"),
+        (HEADER + "messages: [{name: a, text: a}, {name: a, text: a}]\n" + STEPS, 4, "Duplicate message name"),
     ],
 )
 def test_error_is_reported_with_its_line(text, line, expected_message):
     parse_problems = get_problems(text)
     assert any(expected_message in problem.message and problem.line == line for problem in parse_problems), [
-        str(p) for p in parse_problems
+        str(problem) for problem in parse_problems
     ]
 
 
@@ -176,65 +180,67 @@ def test_error_is_reported_with_its_line(text, line, expected_message):
     [
         ("{name: a}", "exactly one of"),
         ("{name: a, use: hosting.rollback, human: b}", "exactly one of"),
-        ("{use: hosting.rollback}", "needs “name”"),
+        ("{use: hosting.rollback}", "requires “name”"),
         ("{name: a, use: hosting}", "<connection role>.<action>"),
         ("{name: a, use: hosting.__class__}", "<connection role>.<action>"),
-        ("{name: a, use: hostings.rollback}", "not a connection role"),
+        ("{name: a, use: hostings.rollback}", "Unknown connection role"),
         ("{name: a, use: hosting.rollback, with: [a]}", "must be a mapping"),
         (
             "{name: a, use: hosting.rollback, on_failure: explode}",
             "must be one of: halt, continue, compensate",
         ),
-        ("{name: a, use: hosting.rollback, gives_up_seconds: -1}", "whole number"),
-        ("{name: a, check: {}}", "“path” or “url”"),
-        ("{name: a, check: {path: /, url: 'https://x'}}", "“path” or “url”"),
-        ("{name: a, check: {path: /, use: metrics.health}}", "“path” or “url”"),
+        ("{name: a, use: hosting.rollback, gives_up_seconds: -1}", "must be an integer"),
+        ("{name: a, check: {}}", "exactly one of “path”, “url” or “use”"),
+        ("{name: a, check: {path: /, url: 'https://x'}}", "exactly one of “path”, “url” or “use”"),
+        ("{name: a, check: {path: /, use: metrics.health}}", "exactly one of “path”, “url” or “use”"),
         ("{name: a, check: {use: health}}", "“use” must be <connection role>.<check>"),
-        ("{name: a, check: {use: nowhere.health}}", "not a connection role"),
-        ("{name: a, check: {use: metrics.health, status: 200}}", "no field “status”"),
+        ("{name: a, check: {use: nowhere.health}}", "Unknown connection role"),
+        ("{name: a, check: {use: metrics.health, status: 200}}", "unknown field “status”"),
         ("{name: a, check: {use: metrics.health, with: [a]}}", "must be a mapping"),
-        ("{name: a, check: {use: metrics.health, with: {part: '{no.thing}'}}}", "no placeholder"),
-        ("{name: a, check: {path: //evil.example/}}", "must begin with one /"),
-        ("{name: a, check: {path: 'a b'}}", "must begin with one /"),
+        ("{name: a, check: {use: metrics.health, with: {part: '{no.thing}'}}}", "Unknown placeholder"),
+        ("{name: a, check: {path: //evil.example/}}", "must start with a single /"),
+        ("{name: a, check: {path: 'a b'}}", "must start with a single /"),
         ("{name: a, check: {url: 'file:///etc/passwd'}}", "https://"),
-        ("{name: a, check: {url: 'https://u:p@x/'}}", "without a password"),
+        ("{name: a, check: {url: 'https://u:p@x/'}}", "without credentials"),
         ("{name: a, check: {url: 'https://[x/'}}", "https://"),
-        ("{name: a, check: {path: /, method: POST}}", "only looks"),
-        ("{name: a, check: {path: /, header: {'a b': c}}}", "not a header name"),
-        ("{name: a, check: {path: /, json: [1]}}", "members"),
+        ("{name: a, check: {path: /, method: POST}}", "must be GET or HEAD"),
+        ("{name: a, check: {path: /, header: {'a b': c}}}", "Invalid header name"),
+        ("{name: a, check: {path: /, json: [1]}}", "fields expected in the response"),
         ("{name: a, human: '{inputs.nope}'}", "not declared under inputs"),
-        ("{name: a, human: '{x.__class__}'}", "no placeholder {x.__class__}"),
-        ("{name: a, human: '{0.__class__}'}", "no placeholder {0.__class__}"),
-        ("{name: a, human: '{release.version!r}'}", "no placeholder"),
-        ("{name: a, human: '{ release.version }'}", "without spaces"),
-        ("{name: a, use: chat.post, with: {deep: [{er: '{settings.SECRET_KEY}'}]}}", "no placeholder"),
+        ("{name: a, human: '{x.__class__}'}", "Unknown placeholder {x.__class__}"),
+        ("{name: a, human: '{0.__class__}'}", "Unknown placeholder {0.__class__}"),
+        ("{name: a, human: '{release.version!r}'}", "Unknown placeholder"),
+        ("{name: a, human: '{ release.version }'}", "Remove the spaces"),
+        ("{name: a, use: chat.post, with: {deep: [{er: '{settings.SECRET_KEY}'}]}}", "Unknown placeholder"),
         ("{name: a, human: b, risk: mortal}", "safe, disruptive, destructive"),
-        ("{name: a, human: b, only_if: when it rains}", "Write a condition as"),
-        ("{name: a, human: b, only_if: [release.mood]}", "is not known here"),
-        ("{name: a, human: b, only_if: inputs.nope}", "is not known here"),
+        ("{name: a, human: b, only_if: when it rains}", "Invalid condition"),
+        ("{name: a, human: b, only_if: [release.mood]}", "Unknown condition"),
+        ("{name: a, human: b, only_if: inputs.nope}", "Unknown condition"),
         ("{name: a, human: b, only_if: incident.severity}", "is P0"),
-        ("{name: a, human: b, only_if: release.flags is yes}", "is so or not"),
-        ("{name: a, check: {path: /, holds_minutes: 0}}", "whole number"),
+        ("{name: a, human: b, only_if: release.flags is yes}", "takes no value"),
+        ("{name: a, check: {path: /, holds_minutes: 0}}", "must be an integer"),
         ("42", "mapping"),
     ],
 )
 def test_step_error_is_reported_with_its_line(step, expected_message):
     parse_problems = get_problems(f"{HEADER}steps:\n  - {step}\n")
     assert any(expected_message in problem.message and problem.line == 5 for problem in parse_problems), [
-        str(p) for p in parse_problems
+        str(problem) for problem in parse_problems
     ]
 
 
 def test_size_and_depth_limits_are_enforced():
     assert "256 KB" in get_problems(HEADER + "#" * 300_000)[0].message
-    assert "deeper" in get_problems("a: " + "[" * 2_000)[0].message
+    assert "levels deep" in get_problems("a: " + "[" * 2_000)[0].message
     assert (
-        "deeper" in get_problems("".join(f"{'  ' * depth}a:\n" for depth in range(40)) + "  " * 40 + "a: 1")[0].message
+        "levels deep"
+        in get_problems("".join(f"{'  ' * depth}a:\n" for depth in range(40)) + "  " * 40 + "a: 1")[0].message
     )
     too_many_steps = HEADER + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 201
-    assert "200 are allowed" in get_problems(too_many_steps)[0].message
+    assert "the maximum is 200" in get_problems(too_many_steps)[0].message
     assert parse(HEADER + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 200)
     assert "characters" in get_problems(HEADER + f"owner: {'a' * 121}\n" + STEPS)[0].message
+    # At most 50 problems are reported.
     assert len(get_problems(HEADER + "steps: [" + "{}, " * 199 + "]")) == 50
 
 

@@ -34,7 +34,7 @@ def test_durations_accept_units(duration: str, minutes: int) -> None:
 
 def test_invalid_duration_error_gives_example() -> None:
     with pytest.raises(
-        InvalidPlaybookError, match=r"line 6: approvals.due_minutes.*a length like 15m or 1h30, of from 1 to 10080"
+        InvalidPlaybookError, match=r"line 6: approvals.due_minutes.*between 1 and 10080.*such as 15m or 1h30"
     ):
         parse(TILL_PLAYBOOK + APPROVALS_TEMPLATE % "soon")
 
@@ -50,7 +50,7 @@ def test_invalid_duration_error_gives_example() -> None:
         ),
         TILL_PLAYBOOK.replace(" ", "\u00a0").replace("Till\u00a0rollback", "Till rollback"),
     ],
-    ids=["quoted", "fenced", "one blank", "several blanks", "only such blanks"],
+    ids=["quoted", "fenced", "one NBSP", "several NBSPs", "only NBSPs"],
 )
 def test_pasted_variants_parse_to_same_playbook(text: str) -> None:
     definition = parse(text)

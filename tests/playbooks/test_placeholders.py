@@ -43,7 +43,7 @@ def test_substitution_is_not_recursive():
 
 
 def test_missing_value_error_names_placeholder():
-    with pytest.raises(MissingPlaceholderError, match=r"no value for \{previous.version\} here"):
+    with pytest.raises(MissingPlaceholderError, match=r"No value is available for \{previous.version\}\."):
         substitute("{previous.version} {release.version}", VALUES)
     with pytest.raises(MissingPlaceholderError):
         substitute("{release.version}", {"release.version": None})
@@ -52,7 +52,7 @@ def test_missing_value_error_names_placeholder():
 @pytest.mark.parametrize(
     "name", ["x.__class__", "0.__class__", "release", "release.version.x", "inputs.b", "__import__"]
 )
-def test_unknown_names_are_refused(name):
+def test_unknown_names_are_rejected(name):
     assert get_name_error(name, {"a"})
 
 

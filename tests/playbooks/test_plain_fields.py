@@ -77,16 +77,16 @@ def test_new_field_round_trips_and_is_in_schema() -> None:
     assert to_document(definition).items() >= EXTRA_VALUES.items()
     assert parse(to_yaml(definition)) == definition
     jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
-    with pytest.raises(InvalidPlaybookError, match="“ringers” must be a whole number from 1 to 12"):
+    with pytest.raises(InvalidPlaybookError, match="“ringers” must be an integer between 1 and 12"):
         parse(MINIMAL_PLAYBOOK + "ringers: 13\n")
 
 
 @pytest.mark.usefixtures("_extra_fields")
 def test_new_field_appears_in_diff() -> None:
     sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(MINIMAL_PLAYBOOK + EXTRA_YAML)).sentences
-    assert "The motto: it was nothing, now Calm is contagious." in sentences
+    assert "Motto changed from none to Calm is contagious." in sentences
     assert "Proverbs: added One step at a time." in sentences
-    assert "The ringers of the bell: it was nothing, now 3." in sentences
+    assert "The ringers of the bell changed from none to 3." in sentences
 
 
 @pytest.mark.usefixtures("_extra_fields")
@@ -100,7 +100,7 @@ def test_new_field_appears_in_diff() -> None:
         ("afterwards", "loudness", "How loud"),
     ],
 )
-def test_a_new_field_is_in_the_editor(page: str, name: str, label: str) -> None:
+def test_new_field_appears_in_editor(page: str, name: str, label: str) -> None:
     section = sections.SECTIONS_BY_SLUG[page]
     form = SectionForm(section.specs, sections.read_values(section, MINIMAL_PLAYBOOK + EXTRA_YAML), AvailableChoices())
     assert form.fields[name].label == label
@@ -117,4 +117,6 @@ def test_shipped_playbooks_round_trip() -> None:
 
 def test_guide_documents_every_field() -> None:
     documented = {name.partition(":")[0] for name in find_code_spans(read_doc("write-a-playbook.md"))}
-    assert json_schema()["properties"].keys() - documented == set(), "Say in docs/write-a-playbook.md what it means."
+    assert json_schema()["properties"].keys() - documented == set(), (
+        "Document the new field in docs/write-a-playbook.md."
+    )

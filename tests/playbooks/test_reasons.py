@@ -15,6 +15,7 @@ from tests.playbooks.conftest import api_client_for, browser_for
 
 REVISIONS_URL = "/playbooks/shop/revisions"
 API_URL = "/api/v1/playbooks"
+# Has two lint warnings: no approval is required (`nobody_agrees`), and "<time>" is not filled in (`looks_unresolved`).
 SHOP_PLAYBOOK = """\
 version: 1
 slug: shop
@@ -48,9 +49,11 @@ def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None
 def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae: Person) -> None:
     initial_reasons = Justifications({"nobody_agrees": "It only looks."}, "A template.")
     lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", justifications=initial_reasons)
+    # The warnings are unchanged, so their justifications carry over.
     second_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK)
     lifecycle.publish(second_draft, by=rae, comment="Two.", justifications=Justifications())
     assert [reason for _, reason, _ in get_reasons(second_draft)] == ["It only looks.", "A template."]
+    # Changing the flagged text produces a new warning, which needs its own justification.
     third_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK.replace("<time>", "<noon or so>"))
     with pytest.raises(JustificationsMissingError) as exc_info:
         lifecycle.publish(third_draft, by=rae, comment="Three.", justifications=Justifications())
@@ -67,6 +70,7 @@ def test_api_lists_warnings_that_lack_a_reason(mavericks: Organisation, rae: Per
     assert (rejection.status_code, rejection.json()["code"]) == (422, "reasons_missing")
     missing = rejection.json()["findings"]
     assert [(finding["code"], finding["line"]) for finding in missing] == [("looks_unresolved", 5)]
+    # A justification is keyed by the warning's code or by its unique key.
     reasons = {"nobody_agrees": "It only looks.", missing[0]["key"]: "People fill it in."}
     response = client.post(url, {"reasons": reasons}, "application/json")
     assert response.status_code == 201, response.content
@@ -79,12 +83,12 @@ def test_page_requires_reasons_preserves_input_and_displays_them(mavericks: Orga
     rejection = client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First."})
     assert rejection.status_code == 422
     html = rejection.content.decode()
-    assert "Say why this may stand: Nobody has to approve before this starts. (1 more)" in html
+    assert "Justification required: Nobody has to approve before this starts. (1 more)" in html
     assert ">\nFirst.</textarea>" in html
     client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First.", "reason": "It only looks."})
     html = client.get(f"{REVISIONS_URL}/1/").content.decode()
-    assert "Published nevertheless" in html
-    assert html.count("“It only looks.”") == 2
+    assert "Accepted warnings" in html
+    assert html.count("“It only looks.”") == 2  # once per warning
 
 
 def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisation, rae: Person) -> None:

@@ -47,11 +47,13 @@ def cast_review_vote(draft: Any, by: Person, decision: str, note: str = "") -> N
 def test_publication_waits_for_reviewer_approval(mavericks: Any, rae: Person, tess: Person) -> None:
     draft = lifecycle.publish(lifecycle.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First")
     assert draft.state == "draft"
+    # The reviewer requests changes.
     cast_review_vote(draft, tess, "reject", "Name the cache in step 3.")
     assert draft.state == "draft"
     html = browser_for(rae).get(f"/playbooks/{draft.playbook.slug}/revisions/1/").content.decode()
-    assert "Tess asked for changes." in html
+    assert "Tess requested changes." in html
     assert "Name the cache in step 3." in html
+    # The author resubmits and the reviewer approves.
     lifecycle.publish(draft, by=rae, comment="Named it")
     assert review.find_rejecting_vote(draft) is None
     cast_review_vote(draft, tess, "approve")
@@ -71,11 +73,13 @@ def test_draft_cannot_bypass_reviewers_of_published_revision(mavericks: Any, rae
 
 
 def test_production_use_brings_next_review_forward(published_playbook: Playbook) -> None:
+    """A production run makes a review due within seven days. Any other run counts as a drill."""
     upkeep.record_use(published_playbook.pk, ended_at=NOW, in_production=True)
     upkeep.record_use(published_playbook.pk, ended_at=NOW - timedelta(days=1), in_production=True)
     upkeep.record_use(published_playbook.pk, ended_at=NOW, in_production=False)
     published_playbook.refresh_from_db()
     assert (published_playbook.last_used_at, published_playbook.last_drilled_at) == (NOW, NOW)
+    # Seven days after the earlier production run.
     assert published_playbook.review_due_at == NOW + timedelta(days=6)
 
 
@@ -83,20 +87,21 @@ def test_stale_playbook_lists_overdue_review_and_drill() -> None:
     definition = parse(MINIMAL_PLAYBOOK.replace("approvals:", "drill_every_days: 30\napprovals:", 1))
     playbook = Playbook(review_due_at=NOW - timedelta(days=3), last_drilled_at=NOW - timedelta(days=40))
     assert list(upkeep.list_stale_reasons(playbook, definition, NOW).values()) == [
-        "It should have been read again 3 days ago.",
-        "It was last practised 40 days ago; it should be every 30 days.",
+        "Review was due 3 days ago.",
+        "Last drilled 40 days ago. A drill is due every 30 days.",
     ]
     assert upkeep.list_stale_reasons(Playbook(last_drilled_at=NOW), definition, NOW) == {}
 
 
 def test_confirmation_clears_overdue_review(published_playbook: Playbook, rae: Person, ivo: Person) -> None:
+    # The review was due seven days after this run.
     upkeep.record_use(published_playbook.pk, ended_at=timezone.now() - timedelta(days=20), in_production=True)
     client = browser_for(rae)
-    assert "It should have been read again 13 days ago." in client.get("/playbooks/").content.decode()
+    assert "Review was due 13 days ago." in client.get("/playbooks/").content.decode()
     with pytest.raises(ForbiddenError):
         upkeep.confirm(published_playbook, by=ivo)
     client.post(f"/playbooks/{published_playbook.slug}/confirmation/")
-    assert "read again" not in client.get("/playbooks/").content.decode()
+    assert "Review was due" not in client.get("/playbooks/").content.decode()
 
 
 def test_retired_playbook_is_not_offered_until_reinstated(
@@ -104,12 +109,12 @@ def test_retired_playbook_is_not_offered_until_reinstated(
 ) -> None:
     with pytest.raises(ForbiddenError):
         upkeep.retire(published_playbook, by=ivo, reason="Old")
-    with pytest.raises(InvalidInputError, match="Say in one line"):
+    with pytest.raises(InvalidInputError, match="Enter a reason"):
         upkeep.retire(published_playbook, by=rae, reason=" ")
     browser_for(rae).post(f"/playbooks/{published_playbook.slug}/retirement/", {"reason": "The portal moved."})
     assert not library.get_available(published_playbook.organisation_id).exists()
     assert "The portal moved." in browser_for(rae).get(f"/playbooks/{published_playbook.slug}/").content.decode()
-    with pytest.raises(ApplicationError, match="retired already: The portal moved"):
+    with pytest.raises(ApplicationError, match="already retired: The portal moved"):
         upkeep.retire(published_playbook, by=rae, reason="Again")
     upkeep.reinstate(published_playbook, by=rae)
     assert library.get_available(published_playbook.organisation_id).get() == published_playbook

@@ -7,6 +7,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.file_format.writer import to_document
 from apps.playbooks.shipped import load_built_in
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 
@@ -45,14 +46,5 @@ def test_schema_accepts_valid_playbooks(text):
 def test_schema_and_parser_both_reject_common_mistakes(old, new):
     text = MINIMAL_PLAYBOOK.replace(old, new, 1)
     assert not VALIDATOR.is_valid(parse_yaml(text).to_python())
-    with pytest.raises(ValueError, match="line"):
-        _parse_or_value_error(text)
-
-
-def _parse_or_value_error(text):
-    from apps.playbooks.yaml_text.problems import InvalidPlaybookError
-
-    try:
-        return parse(text)
-    except InvalidPlaybookError as error:
-        raise ValueError(str(error)) from error
+    with pytest.raises(InvalidPlaybookError, match="line"):
+        parse(text)

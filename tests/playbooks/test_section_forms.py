@@ -87,23 +87,25 @@ def test_section_is_saved_to_draft(published_revision: Revision, rae: Any) -> No
 
 def test_field_error_is_shown_and_input_is_preserved(published_revision: Revision, rae: Any) -> None:
     client = browser_for(rae)
+    # `more` is the button that adds an empty row.
     expanded_page = client.post(
         f"{SECTIONS_URL}/about/", build_post_data(client.get(f"{SECTIONS_URL}/about/").context["form"], more="contacts")
     )
     invalid_contact = {"contacts-0-name": "Payments", "contacts-0-email": "nowhere"}
     response = client.post(f"{SECTIONS_URL}/about/", build_post_data(expanded_page.context["form"], **invalid_contact))
     assert response.status_code == 422
-    assert "one address" in response.context["form"].errors["contacts-0-email"][0]
+    assert "single email address" in response.context["form"].errors["contacts-0-email"][0]
     assert Revision.objects.count() == 1
+    # The invalid input was autosaved, and can be corrected after a reload.
     reloaded_page = client.get(f"{SECTIONS_URL}/about/")
     assert 'value="nowhere"' in reloaded_page.content.decode()
-    assert "have not saved it" in reloaded_page.content.decode()
+    assert "You have unsaved changes" in reloaded_page.content.decode()
     client.post(
         f"{SECTIONS_URL}/about/",
         build_post_data(reloaded_page.context["form"], **{"contacts-0-email": "pay@example.com"}),
     )
     assert parse(Revision.objects.get(number=2).content).contacts[0].email == "pay@example.com"
-    assert "have not saved it" not in client.get(f"{SECTIONS_URL}/about/").content.decode()
+    assert "You have unsaved changes" not in client.get(f"{SECTIONS_URL}/about/").content.decode()
 
 
 def test_concurrent_edits_merge_across_sections_and_conflict_within_one(
@@ -115,11 +117,13 @@ def test_concurrent_edits_merge_across_sections_and_conflict_within_one(
         for client, section in ((rae_client, "cost"), (ada_client, "about"))
     )
     stale_form = rae_client.get(f"{SECTIONS_URL}/about/").context["form"]
+    # Edits to different sections are merged.
     assert rae_client.post(f"{SECTIONS_URL}/cost/", build_post_data(cost_form, rto_minutes="60")).status_code == 302
     assert ada_client.post(f"{SECTIONS_URL}/about/", build_post_data(about_form, owner="Ada")).status_code == 302
+    # A stale edit to the same section conflicts, and succeeds when resubmitted.
     conflict = rae_client.post(f"{SECTIONS_URL}/about/", build_post_data(stale_form, owner="Rae"))
     assert conflict.status_code == 409
-    assert "it was Ada, now Rae" in conflict.content.decode()
+    assert "Owner changed from Ada to Rae" in conflict.content.decode()
     assert rae_client.post(f"{SECTIONS_URL}/about/", build_post_data(conflict.context["form"])).status_code == 302
     definition = parse(Revision.objects.get(number=2).content)
     assert (definition.rto_minutes, definition.owner) == (60, "Rae")
@@ -134,15 +138,9 @@ def test_rows_can_be_added_and_removed(published_revision: Revision, rae: Any) -
     client = browser_for(rae)
     form = client.get(f"{SECTIONS_URL}/messages/").context["form"]
     row_count = len(form.layout[0].rows)
-    assert (
-        len(
-            client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, more="messages"))
-            .context["form"]
-            .layout[0]
-            .rows
-        )
-        == row_count + 1
-    )
+    # `more` and `less` are the add-row and remove-row buttons.
+    response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, more="messages"))
+    assert len(response.context["form"].layout[0].rows) == row_count + 1
     response = client.post(f"{SECTIONS_URL}/messages/", build_post_data(form, less="messages-0"))
     assert len(response.context["form"].layout[0].rows) == row_count - 1
 
@@ -159,10 +157,8 @@ def test_rows_can_be_added_and_removed(published_revision: Revision, rae: Any) -
 def test_selected_approval_mode_replaces_previous_rule(
     original_rule: str, selections: dict[str, Any], expected_rule: str
 ) -> None:
-    section, default_rule = (
-        sections.SECTIONS_BY_SLUG["agreement"],
-        "all_of: [founder, client-success-lead], due_minutes: 5",
-    )
+    section = sections.SECTIONS_BY_SLUG["agreement"]
+    default_rule = "all_of: [founder, client-success-lead], due_minutes: 5"
     content = MINIMAL_PLAYBOOK.replace(default_rule, f"any_of: [founder], by_severity: {{P0: {{{original_rule}}}}}")
     overrides = {f"approvals-by_severity-P0-{name}": value for name, value in selections.items()}
     options = AvailableChoices(roles=[("cto", "CTO")])

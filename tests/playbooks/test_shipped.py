@@ -1,4 +1,4 @@
-"""The shipped playbooks parse, pass the linter and match the teams' procedures."""
+"""The built-in playbooks parse, pass the linter and match the teams' procedures."""
 
 from dataclasses import replace
 
@@ -38,7 +38,7 @@ def test_team_playbooks_have_no_findings_individually_or_together(team):
         (slug, finding.message)
         for slug, playbook in playbooks.items()
         for finding in build_report(playbook, catalogue).findings
-        if finding.code != "nobody_agrees"
+        if finding.code != "nobody_agrees"  # some procedures deliberately require no approval
     ]
     assert findings == []
 

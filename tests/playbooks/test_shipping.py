@@ -1,4 +1,4 @@
-"""Shipped playbooks are published once where they fit, and satisfy the deploy gate."""
+"""Built-in playbooks are published once where they apply, and satisfy the deploy gate."""
 
 import pytest
 
@@ -28,6 +28,7 @@ def test_nothing_is_published_without_connections(mavericks):
 
 
 def test_matching_playbooks_are_published_once_as_revision_one(mavericks):
+    """Two built-in playbooks need only a hosting connection: one rolls back and one rolls forward."""
     environment = create_environment(mavericks, hosting=ConnectionFactory(organisation=mavericks))
     published = publish_applicable(mavericks)
     assert {playbook.slug for playbook in published} == {"instant-rollback", "go-forward"}
@@ -56,7 +57,7 @@ def test_existing_playbook_with_same_slug_is_not_replaced(mavericks):
     assert Playbook.objects.get(slug="instant-rollback").revisions.get() == existing_revision
 
 
-def test_an_upgrade_keeps_the_revision_that_an_earlier_version_shipped(mavericks):
+def test_upgrade_keeps_existing_built_in_revision(mavericks):
     current = next(entry for entry in load_built_in() if entry.definition.slug == "instant-rollback")
     old_text = current.text.replace("summary: ", "summary: Earlier wording. ")
     assert old_text != current.text

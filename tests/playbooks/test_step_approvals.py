@@ -38,7 +38,7 @@ def test_step_approvals_are_parsed():
     assert parse(MINIMAL_PLAYBOOK).steps[2].approvals is None
 
 
-def test_a_step_that_is_only_approvals_is_a_gate():
+def test_step_with_only_approvals_is_gate():
     gate = parse(WITH_GATE).steps[-1]
     assert isinstance(gate, GateStep)
     assert gate.approvals == Approvals(all_of=("technical-lead", "reliability-partner"), due_minutes=10)
@@ -55,19 +55,16 @@ def test_step_approvals_round_trip_through_yaml_and_json(text):
 def test_step_approvals_affect_content_hash_and_diff():
     assert content_hash(parse(WITH_STEP_APPROVALS)) != content_hash(parse(MINIMAL_PLAYBOOK))
     sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(WITH_STEP_APPROVALS)).sentences
-    assert sentences == (
-        "Step 3 needs other people to agree before it begins: "
-        "it was nobody more, now 2 of founder, cto, void after 60 min.",
-    )
+    assert sentences == ("Step 3 required approvers changed from none to 2 of founder, cto, expires after 60 min.",)
 
 
 @pytest.mark.parametrize(
     ("rule", "expected_error"),
     [
-        ("{all_of: []}", "must name somebody"),
-        ("{due_minutes: 5}", "must name somebody"),
+        ("{all_of: []}", "must list at least one role"),
+        ("{due_minutes: 5}", "must list at least one role"),
         ("{all_of: [cto], any_of: [cto]}", "not both"),
-        ("{all_of: [cto], by_severity: {}}", "has no field “by_severity”"),
+        ("{all_of: [cto], by_severity: {}}", "unknown field “by_severity”"),
         ("[cto]", "must be a mapping"),
     ],
 )
@@ -80,17 +77,18 @@ def test_invalid_step_approval_rule_is_rejected(rule, expected_error):
         jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
 
 
-def test_more_votes_than_roles_are_refused():
-    with pytest.raises(InvalidPlaybookError, match="only 1 roles may vote"):
+def test_requiring_more_approvals_than_roles_is_rejected():
+    with pytest.raises(InvalidPlaybookError, match="exceeds the number of roles"):
         parse(f"{MINIMAL_PLAYBOOK}  - {{name: Gate, approvals: {{any_of: [cto], needed: 2}}}}\n")
 
 
 def test_step_with_only_a_name_is_rejected():
-    with pytest.raises(InvalidPlaybookError, match="or “approvals” alone"):
+    with pytest.raises(InvalidPlaybookError, match="or only “approvals”"):
         parse(MINIMAL_PLAYBOOK + "  - {name: Nothing}\n")
 
 
 def test_linter_checks_step_approvals():
+    # Due after 90 minutes, but requests expire after 60 by default.
     invalid_text = WITH_GATE.replace("technical-lead, reliability-partner", "nobody-has-this").replace("10}", "90}")
     codes = {finding.code for finding in lint(parse(invalid_text), CATALOGUE)}
     assert "due_after_expiry" in codes
@@ -100,7 +98,7 @@ def test_step_approvals_can_be_edited_in_form(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=WITH_STEP_APPROVALS, published=True)
     client = browser_for(rae)
     html = client.get(f"{PLAYBOOK_URL}/draft/steps/3/").content.decode()
-    assert "Who must approve before it begins" in html
+    assert "Step approval" in html
     form_data = {"name": "Clear cached share links", "with-prefix": "share:", "on_failure": "halt"}
     approval_fields = {
         "approvals-who": "all",
@@ -111,6 +109,7 @@ def test_step_approvals_can_be_edited_in_form(mavericks, rae):
     assert response.status_code == 302, response.content.decode()
     step = parse(Revision.objects.get(number=2).content).steps[2]
     assert step.approvals == Approvals(all_of=("founder", "technical-lead"), due_minutes=7)
+    # Clearing the approval mode removes the rule.
     cleared_fields = {"approvals-who": "", "number": "2", "edits": "0"}
     assert client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | cleared_fields).status_code == 302
     assert parse(Revision.objects.get(number=2).content).steps[2].approvals is None

@@ -43,16 +43,17 @@ def test_move_button_reorders_step_and_keeps_focus(playbook: Playbook, rae: Any)
     assert response.headers["Location"] == f"{STEPS_URL}/2/?pressed=down"
     assert get_step_names(playbook)[:2] == [STEP_NAMES[1], STEP_NAMES[0]]
     assert 'aria-label="Move step 2 down" autofocus' in compact_html(client.get(response.headers["Location"]))
+    # A position past the end moves the step to the last place.
     assert step_actions.move(playbook, 2, "99", by=rae, expected_digest=get_steps_digest(playbook)) == len(STEP_NAMES)
 
 
 def test_stale_digest_does_not_overwrite_concurrent_change(playbook: Playbook, rae: Any, ada: Any) -> None:
     stale_digest = get_steps_digest(playbook)
     step_actions.move(playbook, 1, "down", by=ada, expected_digest=stale_digest)
-    with pytest.raises(ApplicationError, match="Somebody changed the steps meanwhile"):
+    with pytest.raises(ApplicationError, match="Someone else changed the steps"):
         step_actions.remove(playbook, 1, by=rae, expected_digest=stale_digest)
     response = browser_for(rae).post(f"{STEPS_URL}/1/removal/", {"seen": stale_digest}, follow=True)
-    assert "nothing was changed" in response.content.decode()
+    assert "Nothing was changed" in response.content.decode()
     assert len(get_step_names(playbook)) == len(STEP_NAMES)
 
 
@@ -63,13 +64,14 @@ def test_removed_step_can_be_restored(playbook: Playbook, rae: Any) -> None:
     assert STEP_NAMES[2] not in get_step_names(playbook)
     client.post(f"{STEPS_URL}/return/")
     assert get_draft_text(playbook) == MINIMAL_PLAYBOOK
+    # With nothing left to restore, a second attempt just redirects.
     assert client.post(f"{STEPS_URL}/return/").status_code == 302
 
 
 def test_duplicated_step_gets_unique_name(playbook: Playbook, rae: Any) -> None:
     for _ in range(2):
         step_actions.duplicate(playbook, 1, by=rae, expected_digest=get_steps_digest(playbook))
-    assert get_step_names(playbook)[:3] == [STEP_NAMES[0], f"{STEP_NAMES[0]}, again 2", f"{STEP_NAMES[0]}, again"]
+    assert get_step_names(playbook)[:3] == [STEP_NAMES[0], f"{STEP_NAMES[0]} (copy 2)", f"{STEP_NAMES[0]} (copy)"]
 
 
 def test_every_offered_step_can_be_added(playbook: Playbook, rae: Any) -> None:

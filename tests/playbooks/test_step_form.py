@@ -22,7 +22,7 @@ PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 
 
 @pytest.mark.parametrize("text", TEXTS, ids=extract_slug)
-def test_only_the_lines_of_the_step_change(text):
+def test_updating_step_changes_only_its_lines(text):
     new_text = update_step(text, 1, {"name": "Now: another #1", "gives_up_seconds": 77})
     assert parse(new_text).steps[0].name == "Now: another #1"
     assert parse(new_text).steps[0].gives_up_seconds == 77
@@ -50,7 +50,7 @@ def test_crlf_is_normalised_to_lf():
     assert parse(update_step(MINIMAL_PLAYBOOK, 5, {"with": {"text": "a\r\nb"}})).steps[4].parameters["text"] == "a\nb"
 
 
-def test_a_step_is_changed_in_a_form(mavericks, rae):
+def test_step_form_saves_changes_to_draft(mavericks, rae):
     RevisionFactory(organisation=mavericks, content="# kept\n" + MINIMAL_PLAYBOOK, published=True)
     client = browser_for(rae)
     response = client.post(
@@ -63,7 +63,7 @@ def test_a_step_is_changed_in_a_form(mavericks, rae):
     step = parse(draft.content).steps[2]
     assert (step.name, step.parameters, step.gives_up_seconds) == ("Clear links", {"prefix": "link:"}, 90)
     html = client.get(f"{PLAYBOOK_URL}/draft/steps/3/").content.decode()
-    assert "Step 3 deletes something else:" in html
+    assert "Step 3 deletes different keys:" in html
 
 
 def test_check_and_message_steps_have_specific_fields(mavericks, rae):
@@ -85,7 +85,7 @@ def test_check_and_message_steps_have_specific_fields(mavericks, rae):
     }
     response = client.post(f"{PLAYBOOK_URL}/draft/steps/5/", invalid_data)
     assert response.status_code == 422
-    assert "There is no placeholder {nobody.knows}" in response.content.decode()
+    assert "Unknown placeholder {nobody.knows}" in response.content.decode()
 
 
 def test_stale_form_returns_conflict(mavericks, rae):
@@ -93,6 +93,7 @@ def test_stale_form_returns_conflict(mavericks, rae):
     client = browser_for(rae)
     form_data = {"name": "Clear", "with-prefix": "a:", "gives_up_seconds": "", "on_failure": "halt", "number": "1"}
     assert client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data).status_code == 302
+    # The form still refers to revision 1, but the first save created draft 2.
     conflict = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | {"with-prefix": "b:"})
     assert conflict.status_code == 409
     assert 'name="edits" value="0"' in conflict.content.decode()
@@ -122,10 +123,11 @@ def test_form_for_removed_step_does_not_overwrite_another(mavericks, rae, ada):
     step_actions.remove(playbook, 3, by=ada, expected_digest=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
     conflict = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form)
     assert conflict.status_code == 409
-    assert "removed or renamed the step “Clear cached share links”" in conflict.content.decode()
+    assert "removed or renamed step “Clear cached share links”" in conflict.content.decode()
 
 
 def test_every_kind_of_step_has_a_form(mavericks, rae):
+    """Open one step of each kind that the example and built-in playbooks use."""
     client, seen_kinds = browser_for(rae), set()
     for number, text in enumerate(TEXTS):
         positions = {get_form_kind(step): position for position, step in enumerate(parse(text).steps, 1)}
@@ -153,7 +155,7 @@ def test_provider_check_form_has_field_per_parameter(mavericks, rae, monkeypatch
     client = browser_for(rae)
     html = client.get(f"{PLAYBOOK_URL}/draft/steps/4/").content.decode()
     assert "Foreign: Share of failed requests" in html
-    assert "Must be below" in html
+    assert "Upper threshold" in html
     form_data = {
         "name": "Errors",
         "with-window_minutes": "10",

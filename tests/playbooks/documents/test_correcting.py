@@ -9,6 +9,7 @@ from apps.playbooks.models import Document, Revision
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from tests.playbooks.conftest import api_client_for, browser_for
 
+# Corrections refer to line numbers: the rollback steps are lines 5 to 7, and the “Data” heading is line 9.
 TEXT = b"""# Shop rollback
 
 ## Rollback steps
@@ -34,7 +35,10 @@ def test_correction_reclassifies_line(rae, document):
     draft = Revision.objects.get(document=document, playbook__slug="shop-rollback")
     assert 'background: "- The shop sells bread."' in draft.content
     assert draft.edits == 1
-    assert next(line["text"] for line in document.import_report["lines"] if line["line"] == 7).startswith("Background")
+    assert next(line["text"] for line in document.import_report["lines"] if line["line"] == 7).startswith(
+        "Imported as background"
+    )
+    # "part" merges the line into the previous step.
     document_import.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "background" not in draft.content
@@ -46,13 +50,15 @@ def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
     assert "use:" not in draft.content
     url = f"/playbooks/documents/{document.pk}/"
     client = browser_for(rae)
-    assert "Delete the cache&#x27;s keys that begin with “share:”" in client.get(url).content.decode()
+    assert "Delete cache keys with the prefix “share:”" in client.get(url).content.decode()
+    # Accept the suggested automation for line 5. The value is "<line> <correction>".
     response = client.post(f"{url}corrections/", {"wish": "5 cache.delete_prefix"})
     assert (response.status_code, response["Location"]) == (302, f"{url}#line-5")
     draft.refresh_from_db()
     assert "use: cache.delete_prefix" in draft.content
     assert 'prefix: "share:"' in draft.content
-    assert "Let a person do it" in client.get(url).content.decode()
+    assert "Convert to manual step" in client.get(url).content.decode()
+    # Convert it back to a manual step.
     client.post(f"{url}corrections/", {"wish": "5 person"})
     draft.refresh_from_db()
     assert "use:" not in draft.content
@@ -71,7 +77,7 @@ def test_correction_never_overwrites_editor_changes(rae, document):
     draft = Revision.objects.get(document=document)
     edited_text = draft.content.replace("Open the shop", "Open the shop and look")
     lifecycle.revise(draft, by=rae, content=edited_text, edits=draft.edits)
-    with pytest.raises(ApplicationError, match="changed in the editor since"):
+    with pytest.raises(ApplicationError, match="has changed since the import"):
         document_import.correct(document, by=rae, line=7, correction="out")
     draft.refresh_from_db()
     assert draft.content == edited_text
@@ -82,11 +88,13 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
         document_import.correct(document, by=ivo, line=7, correction="out")
     with pytest.raises(InvalidInputError, match="Nothing was changed"):
         document_import.correct(document, by=rae, line=7, correction="hosting.destroy")
+    # The form expects "<line> <correction>"; each of these values is malformed.
     for correction in ("", "7", "x step", "99999999 step", "7 step step"):
         assert (
             browser_for(rae).post(f"/playbooks/documents/{document.pk}/corrections/", {"wish": correction}).status_code
             == 422
         )
+    # Another organisation cannot see the document, while an editor can correct it.
     assert (
         api_client_for(mallory)
         .post(
@@ -103,16 +111,17 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
         content_type="application/json",
     )
     assert response.status_code == 200, response.content
-    assert next(line for line in response.json()["lines"] if line["line"] == 7)["text"].startswith("Left out")
+    assert next(line for line in response.json()["lines"] if line["line"] == 7)["text"].startswith("Not imported")
 
 
 def test_last_step_cannot_be_removed(rae):
     document = document_import.create_from_upload(rae.organisation, by=rae, data=b"# Way back\n\n1. Go back\n")
-    with pytest.raises(InvalidInputError, match="tells what to do"):
+    with pytest.raises(InvalidInputError, match="No steps found"):
         document_import.correct(document, by=rae, line=3, correction="out")
 
 
 def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
+    """Documents that only share a title are separate playbooks; an extended copy is a new revision."""
     trains = b"# Rollback procedure\n\n1. Stop the trains.\n2. Put the old timetable back.\n"
     bakery = b"# Rollback procedure\n\n1. Close the till.\n2. Print the old price list.\n"
     revisions = [
@@ -127,10 +136,10 @@ def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
 
 
 def test_legacy_import_is_viewable_but_rejects_corrections(rae, document):
-    del document.import_report["drafts"]
+    del document.import_report["drafts"]  # older versions did not store this key
     document.save()
     html = browser_for(rae).get(f"/playbooks/documents/{document.pk}/").content.decode()
-    assert "An earlier version read this document" in html
+    assert "imported by an older version" in html
     assert "Delete the keys of the cache" in html
     with pytest.raises(ApplicationError, match="Import it again"):
         document_import.correct(document, by=rae, line=7, correction="out")

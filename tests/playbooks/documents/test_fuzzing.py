@@ -107,7 +107,7 @@ def test_forbidden_conditional_or_destructive_commands_are_never_automated(text:
     ids=[
         "brackets",
         "quotes",
-        "a long title",
+        "long title",
         "long titles",
         "columns",
         "rows",

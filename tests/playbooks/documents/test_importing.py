@@ -53,7 +53,11 @@ DESTRUCTIVE_STEPS = {
     "emergency-rollback-script": ["Emergency Rollback Script"],
     "database-restore-from-backup": ["Start the restore"],
 }
-GUIDANCE_RE = re.compile(r"a person does it|background|a heading|afterwards|when |must be true", re.IGNORECASE)
+# Matches the report messages of lines whose text is copied into a draft verbatim.
+GUIDANCE_RE = re.compile(
+    r": manual\.|background|checklist item|record to update|when (not )?to use|prerequisite|escalation level",
+    re.IGNORECASE,
+)
 
 
 @cache
@@ -83,7 +87,7 @@ def test_inline_image_is_left_out_of_draft() -> None:
     image = f"[one]: <data:image/png;base64,{'iVBO' * 9_000}>"
     import_result = import_document(f"# Rollback\n1. Open the shop\n\n![][one]\n\n{image}".encode())
     assert [step.name for step in import_result.drafts[0].steps] == ["Open the shop"]
-    assert import_result.entries[-1].text.startswith("Longer than 4,000 characters")
+    assert import_result.entries[-1].text.startswith("Not imported: the line exceeds 4,000 characters")
 
 
 @pytest.mark.parametrize("name", SEEDS)
@@ -100,18 +104,19 @@ def test_every_line_is_accounted_for(name: str) -> None:
     import_result = import_seed(name)
     non_blank_lines = {number for number, line in enumerate(import_result.source.lines, start=1) if line.strip()}
     assert [entry.line for entry in import_result.entries] == sorted(non_blank_lines)
-    assert [entry.line for entry in import_result.entries if entry.text.startswith("Nothing here takes this up")] == []
+    assert [entry.line for entry in import_result.entries if entry.text.startswith("Not recognised")] == []
 
 
 @pytest.mark.parametrize("name", SEEDS)
 def test_step_text_is_preserved_in_draft(name: str) -> None:
+    """Every word of five or more letters survives the import, apart from markup such as “bash” and “Step”."""
     import_result = import_seed(name)
     texts = {definition.slug: re.sub(r"\W+", " ", to_yaml(definition)) for definition in import_result.drafts}
     all_text = " ".join(texts.values())
     lost_words = [
         (entry.line, entry.text, word)
         for entry in import_result.entries
-        if GUIDANCE_RE.search(entry.text) and "heading" not in entry.text
+        if GUIDANCE_RE.search(entry.text)
         for word in re.findall(r"[A-Za-z]{5,}", import_result.source.lines[entry.line - 1])
         if word not in texts.get(entry.draft, all_text) and word.lower() not in ("bash", "warning", "step")
     ]
@@ -132,6 +137,7 @@ def test_only_complete_commands_are_automated_and_destructive_steps_are_marked()
 
 
 def test_approvals_are_imported_per_severity_and_procedure() -> None:
+    """The expected approvers are the ones that the sample runbooks in `seeds/` name."""
     release = get_draft("motion-mavericks-release-rollback", PROCEDURES["motion-mavericks-release-rollback"][0])
     assert (release.approvals.all_of, release.approvals.due_minutes) == (("founder", "client-success-lead"), 5)
     for slug in ("vercel-deployment-rollback", "convex-backend-rollback", "environment-variable-rollback"):
@@ -144,6 +150,7 @@ def test_approvals_are_imported_per_severity_and_procedure() -> None:
 
 
 def test_gaps_in_messages_become_placeholders() -> None:
+    """Fill-in blanks in the sample runbooks' message templates are converted to placeholders."""
     alert = get_draft("derrimut", "vercel-deployment-rollback").message("Slack Message")
     assert alert is not None
     assert "Severity: {incident.severity}\nReturning to: {target.reference}" in alert.text
@@ -164,6 +171,7 @@ def test_decision_rules_are_assigned_to_their_procedures() -> None:
 
 
 def test_playbook_pasted_from_web_page_keeps_phone_numbers() -> None:
+    # Web pages often contain non-breaking spaces.
     pasted_text = MINIMAL_PLAYBOOK.replace("slug: ", "slug:\u00a0") + "contacts: [{name: Sam, phone: 0151234567}]\n"
     import_result = import_document(f"```yaml\n{pasted_text}```\n".encode())
     assert import_result.drafts[0].contacts[0].phone == "0151234567"
@@ -175,4 +183,4 @@ def test_unknown_approver_role_is_flagged_for_decision() -> None:
     (entry,) = (
         line_entry for line_entry in import_document(text.encode()).entries if line_entry.became is LineOutcome.DECISION
     )
-    assert entry.text == "“payments lead” is no role that is known here. Set who must approve."
+    assert entry.text == "Unknown role “payments lead”. Set the required approvers manually."

@@ -20,7 +20,7 @@ from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
 PLAYBOOKS = {path.stem: path.read_text() for path in sorted((Path(__file__).parents[3] / "playbooks").glob("*.yaml"))}
-PLAYBOOKS["fullest"] = FULL_PLAYBOOK
+PLAYBOOKS["all-fields"] = FULL_PLAYBOOK
 
 
 def render_prose(definition: Definition) -> bytes:
@@ -29,7 +29,7 @@ def render_prose(definition: Definition) -> bytes:
 
 
 @pytest.mark.parametrize("name", PLAYBOOKS)
-def test_a_printed_playbook_is_imported_to_the_same_content(name: str) -> None:
+def test_printed_playbook_reimports_with_same_content(name: str) -> None:
     definition = parse(PLAYBOOKS[name])
     import_result = import_document(to_markdown(definition, origin="revision 7, published 18 August 2026").encode())
     assert import_result.exact
@@ -53,7 +53,7 @@ def test_prose_alone_contains_every_step(name: str) -> None:
 def test_prose_steps_import_as_manual_steps() -> None:
     assert to_document(import_document(render_prose(parse(MINIMAL_PLAYBOOK))).drafts[0])["steps"][2] == {
         "name": "Clear cached share links",
-        "human": "Type `redis-cli --scan --pattern 'share:*' | xargs redis-cli unlink`.",
+        "human": "Run `redis-cli --scan --pattern 'share:*' | xargs redis-cli unlink`.",
         "risk": "destructive",
     }
 
@@ -64,16 +64,20 @@ def test_step_deleted_from_prose_is_reported_and_stays_in_draft() -> None:
     import_result = import_document(without_step.encode())
     assert import_result.drafts == (parse(MINIMAL_PLAYBOOK),)
     assert [
-        note for note in import_result.omissions if "Step 3, “Clear cached share links”, is gone from the paper" in note
+        note
+        for note in import_result.omissions
+        if "Step 3, “Clear cached share links”, is missing from the text" in note
     ]
 
 
 def test_printout_includes_commands_blanks_and_approvers() -> None:
     markdown = to_markdown(parse(MINIMAL_PLAYBOOK))
     assert "- Founder + Client Success Lead must approve, within 5 minutes." in markdown
-    assert "- [ ] Deployment to go back to: ____" in markdown
-    assert "2. **Put the previous version back**\n   - Type `vercel rollback <deployment to go back to>`." in markdown
-    assert "curl -sSi '<public address>/api/health'" in markdown
+    assert "- [ ] Rollback target deployment: ____" in markdown
+    assert (
+        "2. **Put the previous version back**\n   - Run `vercel rollback <rollback target deployment>`, or in Vercel"
+    ) in markdown
+    assert "curl -sSi '<public URL>/api/health'" in markdown
 
 
 def test_every_provider_action_has_manual_instructions() -> None:
@@ -100,7 +104,7 @@ def test_edited_prose_lines_are_flagged() -> None:
 def test_corrupt_embedded_playbook_is_rejected_with_line_number() -> None:
     markdown = to_markdown(parse(MINIMAL_PLAYBOOK)).replace("use: hosting.rollback", "use: nowhere.rollback")
     line = next(number for number, text in enumerate(markdown.split("\n"), start=1) if "nowhere" in text)
-    with pytest.raises(UnreadableDocumentError, match=rf"was damaged: line {line}: .*nowhere"):
+    with pytest.raises(UnreadableDocumentError, match=rf"YAML is invalid: line {line}: .*nowhere"):
         import_document(markdown.encode())
 
 
@@ -114,6 +118,7 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     revision = RevisionFactory(organisation=mavericks, published=True)
     url = "/api/v1/playbooks/portal-release-rollback/revisions/1"
     client = api_client_for(rae)
+    # The API negotiates the format, and the Markdown export can be imported again.
     markdown_response = client.get(url, headers={"Accept": "text/markdown"})
     assert markdown_response["Content-Type"] == "text/markdown; charset=utf-8"
     assert f"`{revision.content_hash}`" in markdown_response.content.decode()
@@ -125,10 +130,11 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     )
     assert client.get(url, headers={"Accept": "application/yaml"}).content.decode() == MINIMAL_PLAYBOOK
     assert client.get(url, headers={"Accept": "*/*"}).json()["number"] == 1
+    # The pages offer the same downloads, plus a print view.
     page_url = "/playbooks/portal-release-rollback/revisions/1"
     assert browser_for(rae).get(f"{page_url}/playbook.md").content == markdown_response.content
     assert browser_for(rae).get(f"{page_url}/playbook.yaml").content.decode() == MINIMAL_PLAYBOOK
     html = browser_for(rae).get(f"{page_url}/paper/").content.decode()
-    assert "<code>vercel rollback &lt;deployment to go back to&gt;</code>" in html
-    assert "Done at ____" in html
+    assert "<code>vercel rollback &lt;rollback target deployment&gt;</code>" in html
+    assert "Completed at ____" in html
     assert [browser_for(person).get(f"{page_url}/paper/").status_code for person in (sam, mallory)] == [403, 404]

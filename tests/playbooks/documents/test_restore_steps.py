@@ -74,6 +74,7 @@ WRAPPERS = [
 
 
 def import_step(body: str) -> HumanStep:
+    """Import a three-step runbook whose second step contains `body`, and return that step."""
     document = (
         f"# Shop rollback\n\n1. Stop the shop.\n2. Next:\n\n{textwrap.indent(body, '   ')}\n\n3. Start the shop.\n"
     )
@@ -104,7 +105,7 @@ def fenced(script: str, language: str = "bash") -> str:
         "Restore the database from last night's backup in the console.",
     ],
 )
-def test_a_restore_is_destructive_and_names_a_loss(body: str) -> None:
+def test_restore_is_destructive_and_declares_data_loss(body: str) -> None:
     step = import_step(body)
     assert (step.risk, len(step.losses)) == (Risk.DESTRUCTIVE, 1)
     assert step.restores

@@ -38,6 +38,7 @@ def test_mojibake_is_repaired(text: str, encoding: str) -> None:
 def test_only_the_two_seeds_with_mojibake_are_repaired() -> None:
     for name, path in SEEDS.items():
         source = read_source(path.read_bytes())
+        # Only these two sample runbooks contain mojibake; the numbers are their affected lines.
         assert len(source.repaired_lines) == {"derrimut": 38, "pulse-messages": 2}.get(name, 0)
         text = "\n".join(source.lines)
         assert not any(sequence in text for sequence in ("‚úÖ", "‚ö†", "‚Üí", "\uf8ff", "â†’", "ðŸ"))
@@ -59,9 +60,9 @@ def test_cp1252_document_is_decoded() -> None:
     [
         (b"", "empty"),
         (b" \r\n\t", "empty"),
-        (b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00", "not a text"),
-        (b"a" * 10_000_000, "at most 256 KB"),
-        (b"a\n" * 6_000, "5000 are allowed"),
+        (b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00", "Unsupported file type"),
+        (b"a" * 10_000_000, "exceeds the 256 KB limit"),
+        (b"a\n" * 6_000, "exceeds the limit of 5000"),
     ],
 )
 def test_unreadable_content_is_rejected_with_reason(content: bytes, reason: str) -> None:

@@ -13,7 +13,7 @@ from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
 
 URL = "/api/v1/playbooks"
-DERRIMUT = SEEDS["derrimut"].read_bytes()
+DERRIMUT = SEEDS["derrimut"].read_bytes()  # a sample runbook with four procedures
 
 
 def post_markdown(client, content=DERRIMUT, **kwargs):
@@ -51,6 +51,7 @@ def test_original_document_is_returned_unchanged(rae, mallory):
 def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
     existing_text = MINIMAL_PLAYBOOK.replace("portal-release-rollback", "database-restore-from-backup")
     lifecycle.create_draft(rae.organisation, by=rae, content=existing_text)
+    # The second import creates revision 2 of the playbooks from the first.
     for number in (1, 2):
         document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
         revision_numbers = {
@@ -79,6 +80,7 @@ def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallor
     assert browser_for(ivo).get("/playbooks/documents/new/").status_code == 403
     document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
     url = f"/playbooks/documents/{document.pk}/"
+    # Editor, read-only user, stakeholder without access, and a user of another organisation.
     statuses = {person: browser_for(person).get(url).status_code for person in (rae, ivo, sam, mallory)}
     assert statuses == {rae: 200, ivo: 200, sam: 403, mallory: 404}
     assert api_client_for(mallory).get(f"{URL}/documents/{document.pk}").status_code == 404
@@ -94,11 +96,12 @@ def test_uploaded_or_pasted_document_shows_import_report(rae):
     assert "Derrimut Rollback Runbook" in html
     assert "Start the restore" in html
     assert "🚨 HEADS UP" in html
+    # The filter shows only lines that need a decision.
     decisions = client.get(upload_response.redirect_chain[0][0] + "?show=decision").content.decode()
-    assert "Who approves at the severities that are not named?" in decisions
+    assert "Some severities may have no approvers listed." in decisions
     assert "Start the restore" not in decisions
     assert (
-        "Made from Derrimut Rollback Runbook."
+        "Imported from Derrimut Rollback Runbook."
         in client.get("/playbooks/vercel-deployment-rollback/draft/").content.decode()
     )
     paste_response = client.post("/playbooks/documents/", {"text": "# Way back\n\n1. `vercel rollback`\n"}, follow=True)
@@ -108,9 +111,9 @@ def test_uploaded_or_pasted_document_shows_import_report(rae):
 @pytest.mark.parametrize(
     ("form_data", "reason"),
     [
-        ({"text": "  "}, "Choose a file, or paste the text"),
-        ({"file": SimpleUploadedFile("big.md", b"a" * 10_000_000)}, "is larger than 256 KB"),
-        ({"file": SimpleUploadedFile("x.png", b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, "This is not a text"),
+        ({"text": "  "}, "Choose a file or paste the document text"),
+        ({"file": SimpleUploadedFile("big.md", b"a" * 10_000_000)}, "exceeds the 256 KB limit"),
+        ({"file": SimpleUploadedFile("x.png", b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, "Unsupported file type"),
         ({"file": SimpleUploadedFile("empty.md", b"")}, "The document is empty"),
     ],
 )
@@ -123,7 +126,7 @@ def test_upload_page_shows_validation_error(rae, form_data, reason):
 def test_oversized_paste_returns_413_with_message(rae):
     response = browser_for(rae).post("/playbooks/documents/", {"text": "a" * 1_200_000})
     assert response.status_code == 413
-    assert "larger than 1 MB" in response.content.decode()
+    assert "exceeds the 1 MB limit" in response.content.decode()
 
 
 def test_html_in_document_is_escaped(rae):

@@ -1,7 +1,7 @@
 """Five sample runbooks, written for these tests, and the requirements that they state.
 
-`SEEDS` maps a short name to its file. `demands.tsv` lists what they demand: an id (`S1-03` is the third of the first
-procedure), its kind and its words. The mojibake in runbooks 4 (Mac Roman) and 5 (Windows-1252) is deliberate.
+`SEEDS` maps a slug to its file. `demands.tsv` lists each requirement's ID (`S1-03` is the third of the first runbook),
+kind and text. The mojibake in runbooks 4 (Mac Roman) and 5 (Windows-1252) is deliberate.
 """
 
 import csv
