@@ -137,7 +137,7 @@ ACTION_CASES = (
     ActionCase("pagerduty", ActionCall("trigger", {"summary": "Portal release broken"}), waits=5),
     ActionCase("pagerduty", ActionCall("trigger", {"summary": "Over REST"}), credentials={"routing_key": ""}),
     ActionCase("pagerduty", ActionCall("note", {"incident": "QMOTION00411", "content": "Rolled back"})),
-    ActionCase("pagerduty", ActionCall("trigger", {"summary": "With a key of one's own", "key": "inc-7"}), waits=5),
+    ActionCase("pagerduty", ActionCall("trigger", {"summary": "With a custom dedup key", "key": "inc-7"}), waits=5),
     ActionCase("pagerduty", ActionCall("acknowledge", {"incident": "QMOTION00411"})),
     ActionCase("pagerduty", ActionCall("resolve", {"incident": "QMOTION00411", "resolution": "Back on v2.30.4"})),
     ActionCase(
@@ -231,7 +231,7 @@ ACTION_CASES = (
     ActionCase(
         "github",
         ActionCall("restore_branch", {"branch": "rollback/to-v2.30.4", "commit": "4be02aa"}),
-        2,
+        changes=2,
         last="git/refs",
     ),
     ActionCase(
@@ -261,7 +261,7 @@ ACTION_CASES = (
     ActionCase("github", ActionCall("link", {"issue": "12", "url": "https://portal.example/r/1", "title": "RB-1"})),
     ActionCase("github", ActionCall("set_status", {"issue": "12", "status": "Done"})),
     ActionCase("gitlab", ActionCall("create_branch", {"branch": "hotfix/PP-12", "source": "v2.30.4"})),
-    ActionCase("gitlab", ActionCall("revert_pull_request", {"pull_request": 47}), 3, last="merge_requests"),
+    ActionCase("gitlab", ActionCall("revert_pull_request", {"pull_request": 47}), changes=3, last="merge_requests"),
     ActionCase("gitlab", ActionCall("restore_branch", {"branch": "rollback/to-v2.30.4", "commit": "4be02aa"})),
     ActionCase(
         "gitlab",
@@ -325,7 +325,7 @@ ACTION_CASES = (
     ActionCase("linear", ActionCall("comment", {"issue": "MOT-12", "body": "Rolled back to v2.30.4."})),
     ActionCase("linear", ActionCall("link", {"issue": "MOT-12", "url": "https://portal.example/r/1", "title": "RB-1"})),
     ActionCase("linear", ActionCall("set_status", {"issue": "MOT-12", "status": "In Progress"})),
-    ActionCase("twilio", ActionCall("text", {"to": ["+49 170 1234567"], "text": "Please vote"}), observable=False),
+    ActionCase("twilio", ActionCall("text", {"to": ["+49 170 1234567"], "text": "Approval needed"}), observable=False),
     ActionCase(
         "twilio",
         ActionCall("call", {"to": ["0049 (0)170 1234567"], "text": "A & B"}, part="+491701234567"),
@@ -379,14 +379,14 @@ ONE_ACTION_PER_PROVIDER = tuple(
 class CheckCase:
     """A typical call of a check. `holds` is the expected result in the simulators' initial state.
 
-    `judges_answers`: the check evaluates the response itself (a health URL), so a bad response means failed, not
+    `evaluates_response`: the check evaluates the response itself (a health URL), so a bad response means failed, not
     unknown. `posts`: it reads with requests that the simulators count as mutations, such as a POSTed query.
     """
 
     slug: str
     call: ActionCall
     holds: bool = True
-    judges_answers: bool = False
+    evaluates_response: bool = False
     posts: bool = False
     settings: dict[str, Any] = field(default_factory=dict)
     credentials: dict[str, Any] = field(default_factory=dict)
@@ -398,7 +398,7 @@ class CheckCase:
 CHECK_CASES = (
     CheckCase("upstash", ActionCall("key_count", {"prefix": "share:", "at_least": 1000})),
     CheckCase("convex", ActionCall("query", {"function": "users:count", "equals": 5})),
-    CheckCase("convex", ActionCall("health", {}), judges_answers=True),
+    CheckCase("convex", ActionCall("health", {}), evaluates_response=True),
     CheckCase("vercel", ActionCall("variables_unchanged", {"deployment": "dpl_7Qm2xVtR"})),
     CheckCase("vercel", ActionCall("replaced", {"deployment": "dpl_4Hc9nWbK"})),
     CheckCase("vercel", ActionCall("visitors", {"window_minutes": 60, "above": 10})),
@@ -407,7 +407,7 @@ CHECK_CASES = (
     CheckCase("stripe", ActionCall("payment_failures", {"window_minutes": 5, "below": 50})),
     CheckCase("pagerduty", ActionCall("on_call", {})),
     CheckCase("launchdarkly", ActionCall("flag_state", {"flags": ["new-share-links"], "state": "on"})),
-    CheckCase("http", ActionCall("check", {"path": "/health", "json": {"status": "ok"}}), judges_answers=True),
+    CheckCase("http", ActionCall("check", {"path": "/health", "json": {"status": "ok"}}), evaluates_response=True),
     CheckCase("sentry", ActionCall("error_events", {"window_minutes": 5, "above": 10})),
     CheckCase("sentry", ActionCall("error_rate", {"window_minutes": 5, "above": 5})),
     CheckCase("sentry", ActionCall("latency_p95", {"window_minutes": 5, "above": 300})),
@@ -450,7 +450,7 @@ CHECK_CASES = (
     CheckCase("supabase", ActionCall("migration_taken_back", {"migration": "20250118_split_view"})),
     CheckCase("clerk", ActionCall("users", {"at_least": 10})),
     CheckCase("clerk", ActionCall("signing_keys", {})),
-    CheckCase("mux", ActionCall("playback", {"playback_id": "MOTIONMAReadyPlay"}), judges_answers=True),
+    CheckCase("mux", ActionCall("playback", {"playback_id": "MOTIONMAReadyPlay"}), evaluates_response=True),
     CheckCase("mux", ActionCall("asset", {"asset_id": "MOTIONMAReady"})),
     CheckCase("lighthouse", ActionCall("score", {"category": "performance", "window_minutes": 60, "above": 50})),
     CheckCase("lighthouse", ActionCall("change", {"category": "seo", "window_minutes": 60, "above": -3})),

@@ -126,14 +126,14 @@ FAULTS: dict[str, tuple[Callable[[int, RawRequest, socket.socket], None], bool]]
         ),
         False,
     ),
-    "redirect inwards": (
+    "internal redirect": (
         lambda port, request, client_socket: respond_with(307, b"", {"Location": f"http://127.0.0.1:{port}/_control/"})(
             request, client_socket
         ),
         False,
     ),
     "cut": (_truncate_response, True),
-    "a page instead": (
+    "HTML body": (
         lambda port, request, client_socket: UpstreamResponse(port, request).send(
             client_socket, BAD_GATEWAY_PAGE, content_type="text/html"
         ),

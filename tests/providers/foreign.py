@@ -49,14 +49,14 @@ API = ApiClient(
     "Foreign", "", lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'Foreign')}"}
 )
 LOSS_SHARE = Check("loss_share", "Share of failed requests", unit="%", resolution_seconds=300)
-HEALTH = Check("health", "Health of a part", (Parameter("part", "Part"),))
+HEALTH = Check("health", "Component health", (Parameter("part", "Component"),))
 RESTORE = Action(
     name="restore",
     title="Restore the database",
-    parameters=(Parameter("point", "To which time", kind="time"),),
+    parameters=(Parameter("point", "Restore time", kind="time"),),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo="Restore the copy that was kept.",
+    undo="Restore the safety copy.",
     usual_seconds=5,
     gives_up_seconds=60,
     settle_seconds=0.2,
@@ -71,10 +71,12 @@ class ForeignProvider(Provider):
     slug = "foreign"
     name = "Foreign"
     settings = (
-        Field("region", "Region", required=False, kind="choice", choices=("eu", "us"), help="Where the data lies."),
+        Field(
+            "region", "Region", required=False, kind="choice", choices=("eu", "us"), help="Where the data is stored."
+        ),
         Field("project", "Project number", required=False, kind="number"),
         Field("contact", "Contact", required=False, kind="email", placeholder="oncall@example.com"),
-        Field("console", "Console", required=False, kind="url", help="Its address in your company."),
+        Field("console", "Console", required=False, kind="url", help="Your company's console URL."),
         Field("certificate", "Certificate", required=False, kind="lines", placeholder="-----BEGIN CERTIFICATE-----"),
     )
     credentials = (
@@ -89,7 +91,7 @@ class ForeignProvider(Provider):
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
         """Verify the credentials."""
-        return [Finding("ok", f"Foreign answered {_read(access, '/health/all').status}.")]
+        return [Finding("ok", f"Foreign returned {_read(access, '/health/all').status}.")]
 
     @always_returns_check_result
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
@@ -116,7 +118,7 @@ class ForeignProvider(Provider):
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Start the asynchronous restore."""
         API.mutate(access, attempt, "POST", "/restore", body={"point": call.parameters["point"]})
-        return Outcome(OutcomeKind.SUCCEEDED, "Foreign has begun the restore.")
+        return Outcome(OutcomeKind.SUCCEEDED, "Foreign started the restore.")
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Report whether the restore has finished."""
@@ -131,7 +133,7 @@ class ForeignProvider(Provider):
         response = _read(access, "/window")
         payload = response.json()
         if response.status != 200:
-            raise ProviderError(f"Foreign could not say what would be lost: it answered {response.status}.")
+            raise ProviderError(f"Foreign could not report the data loss: it returned {response.status}.")
         return DestructivePreview(
             loses=f"Everything written to the database since {call.parameters['point']}.",
             safety_copy="Foreign keeps the database as it is now under “before-restore”.",

@@ -18,6 +18,7 @@ from rollback_portal.sdk.contract import (
 from tests.providers.conftest import Connect
 
 PORTAL = "motion-mavericks/portal"
+# Commits of the live release (v2.31.0) and the previous one (v2.30.4) in the simulator's seed.
 LIVE, BEFORE = "9c41e7d", "4be02aa"
 RESET = ActionCall("reset_branch", {"commit": "v2.30.4"})
 REVERT = ActionCall("revert_pull_request", {"pull_request": 47})
@@ -26,7 +27,7 @@ RELEASE = ActionCall("dispatch_workflow", {"workflow": "release.yml", "inputs": 
 
 @pytest.fixture
 def hub() -> Provider:
-    """The adapter."""
+    """The GitHub adapter."""
     return get_provider("github")
 
 

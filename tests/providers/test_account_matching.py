@@ -31,71 +31,71 @@ def get_command_accounts(url: str, name: str = "DATABASE_URL", **environment: st
 
 
 MATCHING_PAIRS = {
-    "a project with its team and without": (
+    "project with and without team": (
         get_accounts("vercel", project_id="prj_1", team_id="team_1"),
         get_accounts("vercel", project_id="prj_1 "),
     ),
-    "a project through another address": (
+    "project through a different base URL": (
         get_accounts("vercel", project_id="prj_1"),
         get_accounts("vercel", "https://relay.example.com", project_id="prj_1"),
     ),
-    "an id and a name that nobody has compared": (
+    "unresolved project ID and name": (
         get_accounts("vercel", project_id="prj_1"),
         get_accounts("vercel", project_id="shop"),
     ),
-    "a repository in another case": (
+    "repository in different letter case": (
         get_accounts("github", repository="Acme/Shop"),
         get_accounts("github", repository="acme/shop.git"),
     ),
-    "an address with its port": (
+    "URL with default port": (
         get_accounts("github", "https://GitHub.example.com:443/api/v3/", repository="a/b"),
         get_accounts("github", "https://github.example.com/api/v3", repository="a/b"),
     ),
-    "a database with its port, by another role": (
+    "database with default port and different role": (
         get_sql_accounts("postgresql://DB.example.com:5432/shop"),
         get_sql_accounts("postgresql://db.example.com/shop", "other"),
     ),
-    "a database by its pool": (
+    "pooled and direct database URL": (
         get_sql_accounts("postgresql://ep-cool-1-pooler.eu.neon.tech/shop"),
         get_sql_accounts("postgresql://ep-cool-1.eu.neon.tech/shop"),
     ),
-    "a database for commands and for scripts": (
+    "command and SQL connection": (
         get_command_accounts("postgres://me:secret@db.example.com/shop?sslmode=require"),
         get_sql_accounts("postgresql://db.example.com/shop"),
     ),
-    "a database by its options": (
+    "database host in query string": (
         get_command_accounts("postgresql:///shop?host=db.example.com"),
         get_command_accounts("jdbc:postgresql://db.example.com:5432/shop"),
     ),
-    "a database by its parts": (
+    "database from PG variables": (
         get_command_accounts("db.example.com", "PGHOST", PGDATABASE="shop"),
         get_sql_accounts("postgresql://db.example.com/shop"),
     ),
-    "a project's database and the project": (
+    "Supabase project and its database": (
         get_sql_accounts("postgresql://aws-0-eu.pooler.supabase.com:6543/postgres", "postgres.abcdef"),
         get_accounts("supabase", project_ref="abcdef"),
     ),
-    "requests of one's own": (
+    "HTTP connection to the provider's API": (
         get_accounts("http", "https://api.vercel.com/v9/projects"),
         get_accounts("vercel", project_id="prj_1"),
     ),
 }
 DISTINCT_PAIRS = {
     "another project": (get_accounts("vercel", project_id="prj_1"), get_accounts("vercel", project_id="prj_2")),
-    "another database of the server": (
+    "another database on the same server": (
         get_sql_accounts("postgresql://db/shop"),
         get_sql_accounts("postgresql://db/try"),
     ),
-    "another server's port": (get_sql_accounts("postgresql://db:5433/shop"), get_sql_accounts("postgresql://db/shop")),
+    "another port": (get_sql_accounts("postgresql://db:5433/shop"), get_sql_accounts("postgresql://db/shop")),
     "another repository": (
         get_accounts("github", repository="acme/shop"),
         get_accounts("github", repository="acme/shop-docs"),
     ),
-    "another environment of flags": (
+    "another flag environment": (
         get_accounts("launchdarkly", project_key="default", environment_key="production"),
         get_accounts("launchdarkly", project_key="default", environment_key="staging"),
     ),
-    "another address": (
+    "another host": (
         get_accounts("http", "https://a.example.com"),
         get_accounts("http", "https://a.example.com.evil.example"),
     ),
@@ -103,7 +103,7 @@ DISTINCT_PAIRS = {
         get_command_accounts("postgres://db/shop"),
         get_command_accounts("postgres://db/try"),
     ),
-    "what is no database": (
+    "not a database URL": (
         get_command_accounts("https://key@hooks.example.com/1"),
         get_command_accounts("postgres://[broken"),
     ),
@@ -125,6 +125,7 @@ def test_similar_resources_do_not_match(case: str) -> None:
 
 def test_aliases_reported_by_provider_decide_match() -> None:
     (by_id,), (by_name,) = get_accounts("vercel", project_id="prj_1"), get_accounts("vercel", project_id="other")
+    # A name that has not been resolved to an ID could be the same project.
     assert by_id.is_same(by_name)
     assert not by_id.is_same(by_name.with_names({"id": "prj_2", "name": "other"}))
     assert by_id.is_same(by_name.with_names({"id": "prj_1", "name": "other"}))

@@ -69,6 +69,7 @@ def test_firing_and_resolved_alerts_are_each_accepted_once(db: None, simulators:
         send_simulated_notification(simulators, connection),
         send_simulated_notification(simulators, connection, reason="repeat interval elapsed"),
     ]
+    # The error rate recovers, which resolves the alert.
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0.1, since_minutes=3)
     responses += [
         send_simulated_notification(simulators, connection),
@@ -107,7 +108,10 @@ def test_grafana_timestamped_signature_is_verified(db: None, simulators: Simulat
     assert send_simulated_notification(simulators, connection, stamped=True).json() == {"taken": True}
     body, now = b'{"status":"firing"}', str(int(time.time()))
     stale_timestamp = str(int(time.time()) - 301)
-    assert send_webhook(connection, body, signature_headers(body, stale_timestamp)).status_code == 401, "a replay"
+    assert send_webhook(connection, body, signature_headers(body, stale_timestamp)).status_code == 401, (
+        "replayed request"
+    )
+    # The timestamp is part of the signed message, so it cannot be changed, added or removed.
     assert (
         send_webhook(
             connection, body, {**signature_headers(body, now), "X-Grafana-Alerting-Timestamp": stale_timestamp}
@@ -119,9 +123,10 @@ def test_grafana_timestamped_signature_is_verified(db: None, simulators: Simulat
         == 401
     )
     no_timestamp = {name: value for name, value in signature_headers(body, now).items() if "Timestamp" not in name}
-    assert send_webhook(connection, body, no_timestamp).status_code == 401, "the time was taken away"
+    assert send_webhook(connection, body, no_timestamp).status_code == 401, "timestamp removed"
     prefixed_body = f"{now}:".encode() + body
-    assert send_webhook(connection, prefixed_body, no_timestamp).status_code == 401, "the time was moved into the body"
+    assert send_webhook(connection, prefixed_body, no_timestamp).status_code == 401, "timestamp moved into the body"
+    # A wrong signing secret is rejected, even with a valid bearer token.
     assert send_webhook(connection, body, signature_headers(body, now, "another")).status_code == 401
     assert (
         send_webhook(connection, body, {**signature_headers(body, secret="another"), **bearer_headers()}).status_code
@@ -153,14 +158,14 @@ FIRST_ALERT, SECOND_ALERT = GROUP["alerts"]
 DEDUPLICATION_CASES = {
     "another reason": ({**GROUP, "notification_reason": "repeat interval elapsed"}, False),
     "another order": ({**GROUP, "alerts": [SECOND_ALERT, FIRST_ALERT]}, False),
-    "another end": ({**GROUP, "alerts": [{**FIRST_ALERT, "endsAt": "2026-01-01T00:09:00Z"}, SECOND_ALERT]}, False),
+    "another end time": ({**GROUP, "alerts": [{**FIRST_ALERT, "endsAt": "2026-01-01T00:09:00Z"}, SECOND_ALERT]}, False),
     "one resolved": ({**GROUP, "alerts": [{**FIRST_ALERT, "status": "resolved"}, SECOND_ALERT]}, True),
-    "one more": ({**GROUP, "alerts": [FIRST_ALERT, SECOND_ALERT, {**FIRST_ALERT, "fingerprint": "ffff"}]}, True),
+    "one more alert": ({**GROUP, "alerts": [FIRST_ALERT, SECOND_ALERT, {**FIRST_ALERT, "fingerprint": "ffff"}]}, True),
     "fires again": ({**GROUP, "alerts": [{**FIRST_ALERT, "startsAt": "2026-01-02T00:00:00Z"}, SECOND_ALERT]}, True),
     "another group": ({**GROUP, "groupKey": "{}:{}"}, True),
     "no fingerprints": ({**GROUP, "alerts": [{"status": "firing"}]}, True),
-    "another shape": ({"text": "a template of one's own"}, True),
-    "odd alerts": ({**GROUP, "alerts": ["a", 1, None]}, True),
+    "custom payload": ({"text": "a custom template"}, True),
+    "malformed alerts": ({**GROUP, "alerts": ["a", 1, None]}, True),
 }
 
 
@@ -176,7 +181,7 @@ def test_only_changed_alert_groups_are_accepted(db: None, slug: str, payload: di
 def test_preflight_reports_receiver_health(slug: str, connect: Connect, simulators: Simulators) -> None:
     adapter, access = get_provider(slug), connect(slug)
     (finding,) = adapter.check(access)
-    assert (finding.level, "answers" in finding.message) == ("ok", True)
+    assert (finding.level, "Connected to" in finding.message) == ("ok", True)
     assert simulators.journal(slug) == []
     unhealthy_settings = {"alertmanager": {"cluster": "settling"}, "grafana": {"database": "failing"}}[slug]
     simulators.update_settings(slug, **unhealthy_settings)

@@ -114,9 +114,7 @@ WRONG_SHAPE = {"kind": "error_body"}  # 2xx JSON, which each check parses itself
         *((check_case, WRONG_SHAPE) for check_case in CHECK_CASES),
         *((check_case, fault) for check_case in ONE_CHECK_PER_PROVIDER for fault in FAULTS),
     ],
-    ids=lambda provider: (
-        f"{provider['kind']}-{provider.get('status', '')}" if isinstance(provider, dict) else str(provider)
-    ),
+    ids=lambda param: f"{param['kind']}-{param.get('status', '')}" if isinstance(param, dict) else str(param),
 )
 def test_unusable_response_never_passes_check(
     check_case: CheckCase,
@@ -129,9 +127,9 @@ def test_unusable_response_never_passes_check(
 ) -> None:
     simulators.inject_fault(slug=check_case.slug, reads=None, times=100, location=forbidden_server.url, **fault)
     result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
-    assert result.holds in ((None, False) if check_case.judges_answers else (None,)), result.message
+    assert result.holds in ((None, False) if check_case.evaluates_response else (None,)), result.message
     assert result.value is None
-    assert forbidden_server.requests == [], "where an answer leads to, nobody follows"
+    assert forbidden_server.requests == [], "redirects must not be followed"
 
 
 @every_slug
@@ -151,7 +149,7 @@ def test_connection_reset_is_reported_not_raised(
 ) -> None:
     simulators.inject_fault("reset_before", slug=check_case.slug, reads=None, times=100)
     result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
-    assert (result.holds, result.value) in ((None, None), (False if check_case.judges_answers else None, None))
+    assert (result.holds, result.value) in ((None, None), (False if check_case.evaluates_response else None, None))
     assert [mark for mark, _ in result.readings] != ["done"]
 
 
@@ -159,8 +157,8 @@ def test_connection_reset_is_reported_not_raised(
 def test_single_connection_reset_is_retried(
     check_case: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    if check_case.judges_answers:
-        pytest.skip("a failure of what it looks at is its answer")
+    if check_case.evaluates_response:
+        pytest.skip("the check reports a failed request as its result")
     simulators.inject_fault("reset_before", slug=check_case.slug, reads=None)
     assert adapter.examine(access, check_case.call).holds is check_case.holds
 
@@ -171,7 +169,7 @@ def test_unreachable_provider_never_passes_check(
 ) -> None:
     unreachable_access = replace(access, base_url=unreachable_url)
     result = assert_well_formed(adapter.examine(unreachable_access, check_case.call), access, log)
-    assert result.holds in ((None, False) if check_case.judges_answers else (None,))
+    assert result.holds in ((None, False) if check_case.evaluates_response else (None,))
 
 
 @every_slug
@@ -232,7 +230,7 @@ def test_connection_without_credentials_sends_no_request(
     check_case: CheckCase, adapter: Provider, access: ConnectionConfig, log: list[str]
 ) -> None:
     if not any(field.required for field in adapter.credentials):
-        pytest.skip("it can be asked without any")
+        pytest.skip("the provider requires no credentials")
     anonymous_access = replace(access, credentials={})
     result = adapter.examine(anonymous_access, check_case.call)
     assert (result.holds, request_was_sent(log)) == (None, False)

@@ -47,8 +47,8 @@ def allow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Allow:
         program = tmp_path / name
         program.write_text(f"#!{sys.executable} -I\n{source}\n")
         program.chmod(0o755)
-        placeholders = dict.fromkeys(options.pop("holes", ()), "[a-z0-9_]+")
-        commands[name] = {"argv": [str(program), *options.pop("words", [])], "arguments": placeholders, **options}
+        placeholders = dict.fromkeys(options.pop("placeholders", ()), "[a-z0-9_]+")
+        commands[name] = {"argv": [str(program), *options.pop("args", [])], "arguments": placeholders, **options}
         path.write_text(render_toml({"shop": {**WORKSPACE_CONFIG, "directory": str(tmp_path)}}, commands))
         path.chmod(0o600)
 
@@ -113,13 +113,13 @@ def test_command_gets_literal_arguments_and_clean_environment(
     monkeypatch.setenv("SECRET_KEY", CANARY)
     allow(
         "echo",
-        f"{ECHO}; open('told.json', 'w').write(json.dumps([sys.argv[1:], dict(os.environ)]))",
-        words=["down", "--to", "{migration}"],
-        holes=["migration"],
+        f"{ECHO}; open('received.json', 'w').write(json.dumps([sys.argv[1:], dict(os.environ)]))",
+        args=["down", "--to", "{migration}"],
+        placeholders=["migration"],
     )
     outcome = runner.apply(access, command_call("echo", migration="add_invoices"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
-    args, variables = json.loads((tmp_path / "told.json").read_text())
+    args, variables = json.loads((tmp_path / "received.json").read_text())
     assert args == ["down", "--to", "add_invoices"]
     environment = {name: value for name, value in variables.items() if name != "LC_CTYPE"}
     assert environment == {
@@ -141,18 +141,18 @@ def test_argument_not_matching_pattern_is_rejected(
     attempt_context: AttemptContext,
     tmp_path: Path,
 ) -> None:
-    allow("touch", "open('was-run', 'w')", words=["{migration}"], holes=["migration"])
+    allow("touch", "open('was-run', 'w')", args=["{migration}"], placeholders=["migration"])
     outcome = runner.apply(access, command_call("touch", migration=value), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "must fit" in outcome.message
+    assert "must match" in outcome.message
     assert not (tmp_path / "was-run").exists()
 
 
 @pytest.mark.parametrize("arguments", [{}, {"other": "x"}, {"migration": "x", "other": "y"}], ids=str)
-def test_missing_and_surplus_arguments_are_refused(
+def test_missing_and_unexpected_arguments_are_rejected(
     arguments: dict[str, str], allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
-    allow("down", words=["{migration}"], holes=["migration"])
+    allow("down", args=["{migration}"], placeholders=["migration"])
     assert runner.apply(access, command_call("down", **arguments), attempt_context).kind is OutcomeKind.REJECTED
 
 
@@ -171,7 +171,7 @@ def test_exit_code_and_output_tail_are_reported_without_secrets(
     outcome = runner.apply(access, command_call("tell"), attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.evidence == {"exit_code": 0, "output": ["red •••", "pw=•••", "other://u:•••@host/x", "done"]}
-    assert "It says last: “done”" in outcome.message
+    assert "Last output: “done”" in outcome.message
     assert secret not in "".join(log) + repr(outcome)
     assert any(line.startswith("→") for line in log)
     assert runner.verify(access, command_call("tell"), attempt_context).proof is VerificationStatus.SATISFIED
@@ -193,7 +193,7 @@ def test_unrecognised_failure_is_ambiguous(
     allow("fail", "import sys; print('boom'); sys.exit(7)")
     outcome = runner.apply(access, command_call("fail"), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.AMBIGUOUS, True)
-    assert "ended with 7" in outcome.message
+    assert "exited with code 7" in outcome.message
 
 
 def test_killed_process_is_ambiguous(
@@ -202,7 +202,7 @@ def test_killed_process_is_ambiguous(
     allow("die", "import os; os.kill(os.getpid(), 9)")
     outcome = runner.apply(access, command_call("die"), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
-    assert "ended by signal 9" in outcome.message
+    assert "terminated by signal 9" in outcome.message
 
 
 IGNORES_SIGTERM_SCRIPT = """
@@ -222,7 +222,7 @@ def test_timeout_kills_process_group_and_is_ambiguous(
     started_at = time.monotonic()
     outcome = runner.apply(access, command_call("hang"), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
-    assert "ended with all it had started" in outcome.message
+    assert "timed out after 1s and was terminated with its child processes" in outcome.message
     assert time.monotonic() - started_at < 4
     assert [pid for pid in (tmp_path / "pids").read_text().split() if is_alive(int(pid))] == []
 
@@ -237,7 +237,7 @@ class CancelOnFirstOutput(CallProgress):
         self.lines.append(line)
 
     def get_stop_reason(self) -> str:
-        return "Its rollback was cancelled." if self.lines else ""
+        return "The rollback was cancelled." if self.lines else ""
 
 
 def test_cancellation_kills_process_group(
@@ -246,10 +246,13 @@ def test_cancellation_kills_process_group(
     allow("hang", IGNORES_SIGTERM_SCRIPT, timeout_seconds=60)
     progress = CancelOnFirstOutput()
     outcome = runner.apply(
-        access, command_call("hang"), AttemptContext("idem-1", "attempt-1", "m", "why", 60.0, progress=progress)
+        access,
+        command_call("hang"),
+        AttemptContext("idem-1", "attempt-1", "marker", "reason", deadline_seconds=60.0, progress=progress),
     )
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.AMBIGUOUS, True)
-    assert "with all it had started. Its rollback was cancelled." in outcome.message
+    assert "its child processes were terminated" in outcome.message
+    assert "The rollback was cancelled." in outcome.message
     assert progress.lines == ["working"]
     assert [pid for pid in (tmp_path / "pids").read_text().split() if is_alive(int(pid))] == []
 
@@ -275,8 +278,8 @@ def test_call_timeout_sums_command_and_safety_copy_timeouts(
 ) -> None:
     allow("dump", timeout_seconds=600)
     allow("down", timeout_seconds=1800, copy_first="dump")
-    assert runner.call_seconds(access, command_call("down")) == 2400 + 2 * processes.GRACE_SECONDS
-    assert runner.call_seconds(access, command_call("unheard")) == 0
+    assert runner.call_seconds(access, command_call("down")) == 600 + 1800 + 2 * processes.GRACE_SECONDS
+    assert runner.call_seconds(access, command_call("unknown")) == 0
 
 
 def is_alive(pid: int) -> bool:
@@ -309,14 +312,14 @@ def test_missing_executable_yields_not_sent(
     allow("gone")
     (tmp_path / "gone").unlink()
     assert runner.apply(access, command_call("gone"), attempt_context).kind is OutcomeKind.NOT_SENT
-    assert "is not a program here" in " ".join(finding.message for finding in runner.check(access))
+    assert "is missing or not executable" in " ".join(finding.message for finding in runner.check(access))
 
 
 def test_revoked_permit_prevents_start(
     allow: Allow, runner: Provider, access: ConnectionConfig, tmp_path: Path
 ) -> None:
     allow("touch", "open('was-run', 'w')")
-    revoked_attempt = AttemptContext("idem-1", "attempt-1", "m", "why", permit=lambda: False)
+    revoked_attempt = AttemptContext("idem-1", "attempt-1", "marker", "reason", permit=lambda: False)
     assert runner.apply(access, command_call("touch"), revoked_attempt).kind is OutcomeKind.NOT_SENT
     assert not (tmp_path / "was-run").exists()
 
@@ -330,7 +333,8 @@ def test_safety_copy_runs_first_and_its_failure_blocks_command(
     assert (tmp_path / "order").read_text() == "dump down "
     preview = runner.airlock(access, command_call("down"))
     assert preview is not None
-    assert preview.safety_copy == "“Dump the database” runs first; without it nothing else."
+    assert preview.safety_copy == "“Dump the database” runs first. If the backup fails, the command does not run."
+    # When the backup fails, neither command appends to the file.
     allow("dump", "import sys; sys.exit('disk full')", title="Dump the database")
     outcome = runner.apply(access, command_call("down"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
@@ -415,7 +419,7 @@ def test_failed_sql_script_counts_as_rolled_back_only_without_own_commit(
 ) -> None:
     (tmp_path / "down.sql").write_text(script)
     args = [*tools.TOOLS["psql"].required_args, "-fdown.sql"]
-    allow("migrate", "import sys; print('ERROR: there is no table'); sys.exit(3)", tool="psql", words=args)
+    allow("migrate", "import sys; print('ERROR: there is no table'); sys.exit(3)", tool="psql", args=args)
     outcome = runner.apply(access, command_call("migrate"), attempt_context)
     assert outcome.kind is kind, outcome.message
     assert ("Nothing was changed" in outcome.message) is (kind is OutcomeKind.REJECTED)
@@ -543,7 +547,7 @@ def test_configured_environment_variable_can_make_command_forbidden(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setitem(WORKSPACE_CONFIG["set"], "VERSION", "0")  # type: ignore[arg-type]
-    allow("all", tool="rails", words=["db:migrate"])
+    allow("all", tool="rails", args=["db:migrate"])
     assert "never allowed" in runner.apply(access, command_call("all"), attempt_context).message
 
 
@@ -551,7 +555,7 @@ def test_argument_that_makes_command_destructive_is_rejected(
     allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, tmp_path: Path
 ) -> None:
     args = ["migrate", "shop", "{migration}"]
-    allow("back", "open('was-run', 'w')", tool="django", words=args, holes=["migration"])
+    allow("back", "open('was-run', 'w')", tool="django", args=args, placeholders=["migration"])
     outcome = runner.apply(access, command_call("back", migration="zero"), attempt_context)
     assert (outcome.kind, "never allowed" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert not (tmp_path / "was-run").exists()
@@ -568,7 +572,7 @@ def test_commands_are_disabled_without_commands_file(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("COMMANDS_FILE")
-    assert "switched off" in runner.problems(command_call("nothing"))[0]
+    assert "Commands are disabled" in runner.problems(command_call("nothing"))[0]
     assert runner.apply(access, command_call("nothing"), attempt_context).kind is OutcomeKind.REJECTED
     assert "COMMANDS_FILE" in runner.check(access)[0].message
     assert runner.examine(access, ActionCall("read", {"command": "nothing"})).holds is None
@@ -581,7 +585,7 @@ def test_wrong_key_or_section_is_rejected(
     invalid_access = ConnectionConfig("", {"place": section}, {**access.credentials, "key": key})
     outcome = runner.apply(invalid_access, command_call("nothing"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "or the key is not its key" in outcome.message
+    assert "or the key is incorrect" in outcome.message
     assert runner.check(invalid_access)[0].level == "error"
 
 
@@ -591,11 +595,11 @@ def test_group_writable_commands_file_is_rejected(
     Path(os.environ["COMMANDS_FILE"]).chmod(0o620)
     outcome = runner.apply(access, command_call("nothing"), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "written by others" in outcome.message
+    assert "writable by other users" in outcome.message
 
 
 @pytest.mark.parametrize(
-    "environment", [{}, {"DATABASE_URL": DATABASE_URL, "LD_PRELOAD": "/tmp/x.so"}], ids=["less", "more"]
+    "environment", [{}, {"DATABASE_URL": DATABASE_URL, "LD_PRELOAD": "/tmp/x.so"}], ids=["missing", "extra"]
 )
 def test_connection_must_supply_exactly_the_declared_variables(
     environment: dict[str, str],
@@ -632,9 +636,9 @@ def test_invalid_entry_disables_all_commands(
 
 
 def test_unknown_command_blocks_planning(allow: Allow, runner: Provider, access: ConnectionConfig) -> None:
-    preview = runner.airlock(access, command_call("unheard"))
+    preview = runner.airlock(access, command_call("unknown"))
     assert preview is not None
-    assert "“unheard” is not an allowed command here; allowed: nothing." in preview.refusals[0]
+    assert "“unknown” is not in the allowlist. Allowed commands: nothing." in preview.refusals[0]
 
 
 def test_command_effect_is_not_observable(allow: Allow, runner: Provider, access: ConnectionConfig) -> None:

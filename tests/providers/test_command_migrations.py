@@ -40,19 +40,20 @@ def shop(allow: Allow, tmp_path: Path) -> None:
     (folder / "__init__.py").touch()
     for name, (dependencies, operation) in MIGRATIONS.items():
         (folder / f"{name}.py").write_text(MIGRATION.format(dependencies=dependencies, operation=operation))
-    allow("migrate", MANAGE, tool="django", words=["migrate", "shop", "{migration}"], holes=["migration"])
+    allow("migrate", MANAGE, tool="django", args=["migrate", "shop", "{migration}"], placeholders=["migration"])
 
 
 def test_django_migrate_outcomes_are_classified(
     shop: None, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
+    # The cases run in order against one database.
     cases = [
         ("0002_notes", OutcomeKind.SUCCEEDED, "0002_notes... OK"),
         ("0001_carts", OutcomeKind.SUCCEEDED, "Unapplying shop.0002_notes... OK"),
-        ("0001_carts", OutcomeKind.SUCCEEDED, "There was nothing to take back."),
-        ("0009_none", OutcomeKind.REJECTED, "Django found no such migration."),
+        ("0001_carts", OutcomeKind.SUCCEEDED, "No migrations to revert."),
+        ("0009_none", OutcomeKind.REJECTED, "Django could not find the migration."),
         ("0003_one_way", OutcomeKind.SUCCEEDED, "0003_one_way... OK"),
-        ("0002_notes", OutcomeKind.AMBIGUOUS, "A migration on the way cannot be undone."),
+        ("0002_notes", OutcomeKind.AMBIGUOUS, "One of the migrations is irreversible."),
     ]
     for migration, kind, expected_text in cases:
         outcome = runner.apply(access, command_call("migrate", migration=migration), attempt_context)

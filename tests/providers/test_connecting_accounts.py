@@ -53,7 +53,7 @@ def test_credentials_are_encrypted_and_bound_to_their_connection(team: Organisat
     assert (access.settings, access.name) == ({"project_id": "prj_1"}, "Vercel portal")
     other = create_connection(team, ada, name="Other")
     other.encrypted_credentials = connection.encrypted_credentials
-    with pytest.raises(Exception, match="belong to another connection"):
+    with pytest.raises(Exception, match="belong to a different connection"):
         credentials.load_config(other)
 
 
@@ -70,7 +70,7 @@ def test_audit_log_contains_no_credentials(team: Organisation, ada: Person) -> N
 
 
 def test_only_admin_can_create_connection(team: Organisation, ivo: Person) -> None:
-    with pytest.raises(ForbiddenError, match="manage people, services and connections"):
+    with pytest.raises(ForbiddenError, match="manage users, services and connections"):
         create_connection(team, ivo)
     assert not Connection.objects.exists()
 
@@ -118,7 +118,7 @@ def test_private_url_is_rejected_on_save(
 def test_two_connections_cannot_share_a_name(team: Organisation, ada: Person) -> None:
     create_connection(team, ada)
 
-    with pytest.raises(ApplicationError, match="already a connection called"):
+    with pytest.raises(ApplicationError, match="already exists"):
         create_connection(team, ada)
 
 
@@ -155,7 +155,7 @@ def test_unreachable_provider_is_reported_as_finding(team: Organisation, ada: Pe
     checked_connection = lifecycle.check(connection, by=ada)
 
     assert checked_connection.check_ok is False
-    assert "could not be reached at 127.0.0.1:1" in checked_connection.findings[0]["message"]
+    assert "Could not connect to Vercel at 127.0.0.1:1" in checked_connection.findings[0]["message"]
 
 
 def test_replacing_credentials_clears_findings(team: Organisation, ada: Person, simulators: Simulators) -> None:
@@ -172,7 +172,7 @@ def test_missing_encryption_key_is_reported_as_finding(team: Organisation, ada: 
 
     checked_connection = lifecycle.check(connection, by=ada)
 
-    assert "cannot be opened" in checked_connection.findings[0]["message"]
+    assert "Could not decrypt" in checked_connection.findings[0]["message"]
 
 
 def test_stakeholder_cannot_check_connection(team: Organisation, ada: Person) -> None:

@@ -57,15 +57,15 @@ def test_providers_can_be_searched_by_capability(admin: Client) -> None:
     assert "Neon" in html
     assert "Supabase" in html
     assert "Slack" not in html
-    assert "Show everything" in page_text(admin.get("/connections/new/?q=carrier+pigeon"))
+    assert "No providers match" in page_text(admin.get("/connections/new/?q=carrier+pigeon"))
 
 
 def test_connection_is_checked_on_creation(admin: Client, simulators: Simulators) -> None:
     response = admin.post("/connections/new/vercel/", build_form_data(simulators), follow=True)
 
     assert response.status_code == 200
-    assert "Can be used" in page_text(response)
-    assert "Signed in; the project" in page_text(response)
+    assert "Connected" in page_text(response)
+    assert "Authenticated. Found project" in page_text(response)
     assert Connection.objects.get().check_ok is True
 
 
@@ -75,14 +75,14 @@ def test_connection_with_wrong_token_is_saved_and_can_be_fixed(
     create_response = admin.post(
         "/connections/new/vercel/", build_form_data(simulators, credentials_token="wrong-token"), follow=True
     )
-    assert "Cannot be used" in page_text(create_response)
+    assert "Check failed" in page_text(create_response)
     assert "wrong-token" not in page_text(create_response)
     connection = Connection.objects.get()
 
     token = simulators.describe()["vercel"]["credentials"]["token"]
     response = admin.post(f"/connections/{connection.pk}/credentials/", {"credentials_token": token}, follow=True)
 
-    assert "Can be used" in page_text(response)
+    assert "Connected" in page_text(response)
     assert credentials.load_config(Connection.objects.get()).credentials == {"token": token}
 
 
@@ -99,7 +99,7 @@ def get_credentials(connection: Connection) -> Any:
 
 def test_replacing_token_keeps_other_credentials(admin: Client, webhook_connection: Connection) -> None:
     url = f"/connections/{webhook_connection.pk}/"
-    assert "What you leave empty stays as it is" in page_text(admin.get(url))
+    assert "Leave a field blank to keep its current value" in page_text(admin.get(url))
 
     admin.post(f"{url}credentials/", {"credentials_token": "new", "credentials_webhook_secret": ""})
 
@@ -109,19 +109,20 @@ def test_replacing_token_keeps_other_credentials(admin: Client, webhook_connecti
 def test_optional_credential_can_be_removed(admin: Client, webhook_connection: Connection) -> None:
     token = get_credentials(webhook_connection)["token"]
     url = f"/connections/{webhook_connection.pk}/"
-    assert "Remove the old one: Webhook secret" in page_text(admin.get(url))
-    assert "Remove the old one: Access token" not in page_text(admin.get(url))
+    assert "Remove stored value: Webhook secret" in page_text(admin.get(url))
+    assert "Remove stored value: Access token" not in page_text(admin.get(url))
 
+    # The token is required, so the request to remove it is ignored.
     admin.post(f"{url}credentials/", {"remove_webhook_secret": "on", "remove_token": "on"})
 
     assert get_credentials(webhook_connection) == {"token": token}
 
 
-def test_an_empty_form_replaces_nothing(admin: Client, webhook_connection: Connection) -> None:
+def test_empty_credentials_form_is_rejected(admin: Client, webhook_connection: Connection) -> None:
     response = admin.post(f"/connections/{webhook_connection.pk}/credentials/", {"credentials_token": ""})
 
     assert response.status_code == 422
-    assert "nothing was changed" in page_text(response)
+    assert "Enter at least one credential" in page_text(response)
     assert Connection.objects.get().version == webhook_connection.version
 
 
@@ -130,7 +131,7 @@ def test_undecryptable_credentials_must_all_be_reentered(
 ) -> None:
     settings.ENCRYPTION_KEYS = ["MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="]
     url = f"/connections/{webhook_connection.pk}/"
-    assert "stays as it is" not in page_text(admin.get(url))
+    assert "Leave a field blank to keep its current value" not in page_text(admin.get(url))
 
     assert admin.post(f"{url}credentials/", {"credentials_webhook_secret": "new"}).status_code == 422
     admin.post(f"{url}credentials/", {"credentials_token": "new"})
@@ -138,7 +139,7 @@ def test_undecryptable_credentials_must_all_be_reentered(
     assert get_credentials(webhook_connection) == {"token": "new"}
 
 
-def test_a_form_with_an_error_does_not_show_the_credentials(admin: Client) -> None:
+def test_invalid_form_does_not_echo_credentials(admin: Client) -> None:
     response = admin.post("/connections/new/vercel/", {"name": "", "credentials_token": SECRET})
 
     assert response.status_code == 422
@@ -159,18 +160,18 @@ def test_private_url_shows_field_error(admin: Client, simulators: Simulators, mo
 def test_headers_are_entered_as_json(admin: Client) -> None:
     form_data = {"name": "Own site", "base_url": "http://127.0.0.1:1", "credentials_headers": "not json"}
 
-    assert "This is not JSON" in page_text(admin.post("/connections/new/http/", form_data))
+    assert "Invalid JSON" in page_text(admin.post("/connections/new/http/", form_data))
     admin.post("/connections/new/http/", {**form_data, "credentials_headers": '{"X-Key": "abc"}'})
 
     assert credentials.load_config(Connection.objects.get()).credentials == {"headers": {"X-Key": "abc"}}
 
 
-def test_check_now_shows_what_changed(admin: Client, team: Organisation, simulators: Simulators) -> None:
+def test_check_now_updates_connection_status(admin: Client, team: Organisation, simulators: Simulators) -> None:
     connection = ConnectionFactory(organisation=team, simulators=simulators)
     url = f"/connections/{connection.pk}/"
     assert "Not checked yet" in page_text(admin.get(url))
 
-    assert "Can be used" in page_text(admin.post(f"{url}checks/", follow=True))
+    assert "Connected" in page_text(admin.post(f"{url}checks/", follow=True))
 
 
 def test_other_organisation_connections_return_404(admin: Client) -> None:
@@ -191,10 +192,10 @@ def test_commander_can_check_but_not_manage_connections(team: Organisation, simu
     assert commander.post("/connections/new/vercel/", {}).status_code == 403
     url = f"/connections/{connection.pk}/credentials/"
     assert commander.post(url, {"credentials_token": SECRET}).status_code == 403
-    assert "Replace the credentials" not in page_text(commander.get(f"/connections/{connection.pk}/"))
+    assert "Replace and check credentials" not in page_text(commander.get(f"/connections/{connection.pk}/"))
 
 
-def test_a_stakeholder_sees_no_connections(team: Organisation) -> None:
+def test_stakeholder_cannot_list_connections(team: Organisation) -> None:
     stakeholder = client_for(PersonFactory(organisation=team, roles=["stakeholder"]))
 
     assert stakeholder.get("/connections/").status_code == 403
@@ -213,18 +214,21 @@ def test_edited_connection_is_updated_and_rechecked(admin: Client, simulators: S
     connection.refresh_from_db()
     assert (connection.name, connection.settings["project_id"], connection.version) == ("Vercel shop", "prj_portal", 2)
     assert connection.checked_at is not None
-    assert "changed the connection “Vercel shop”" in page_text(admin.get("/audit/"))
+    assert "updated the connection “Vercel shop”" in page_text(admin.get("/audit/"))
 
 
 def test_removed_connection_is_hidden_and_its_credentials_erased(admin: Client) -> None:
     connection = ConnectionFactory(organisation=Organisation.objects.get(), name="Old Slack")
     shop = ServiceFactory(organisation=connection.organisation)
     environment = EnvironmentFactory(service=shop, connections={"hosting": connection})
-    assert "uses “Old Slack” for hosting" in page_text(admin.post(f"/connections/{connection.pk}/removal/"))
+    # A connection cannot be removed while an environment uses it.
+    assert "uses “Old Slack” as its hosting connection" in page_text(
+        admin.post(f"/connections/{connection.pk}/removal/")
+    )
     environment.connections.all().delete()
     admin.post(f"/connections/{connection.pk}/removal/")
     connection.refresh_from_db()
-    assert connection.sealed_credentials == ""
-    assert "Old Slack" not in page_text(admin.get("/connections/")).replace("“Old Slack” is removed", "")
+    assert connection.encrypted_credentials == ""
+    assert "Old Slack" not in page_text(admin.get("/connections/")).replace("“Old Slack” removed", "")
     assert admin.get(f"/connections/{connection.pk}/").status_code == 404
-    assert ConnectionFactory(organisation=connection.organisation, name="Old Slack").pk, "Its name is free again"
+    assert ConnectionFactory(organisation=connection.organisation, name="Old Slack").pk, "the name can be reused"

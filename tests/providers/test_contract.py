@@ -98,7 +98,7 @@ def test_applied_action_is_observed_and_verified(
     wait_for_effect(simulators, action_case)
     after = adapter.observe(access, action_case.call, attempt_context)
     assert adapter.verify(access, action_case.call, attempt_context).proof is VerificationStatus.SATISFIED
-    assert len(simulators.journal(action_case.slug)) == action_case.changes, "looking must change nothing"
+    assert len(simulators.journal(action_case.slug)) == action_case.changes, "observing and verifying must not mutate"
     if action_case.observable:
         assert before.seen is ObservedState.OTHER
         assert after.seen is ObservedState.DESIRED, after.summary
@@ -182,7 +182,7 @@ def test_request_without_effect_maps_to_expected_outcome(
     assert outcome.kind is kind, outcome.message
     assert simulators.effects(action_case.slug) == []
     assert len(simulators.journal(action_case.slug)) == 1, "a mutating request is never repeated"
-    assert forbidden_server.requests == [], "where an answer leads to, nobody follows"
+    assert forbidden_server.requests == [], "redirects must not be followed"
     if kind is OutcomeKind.RETRY_LATER:
         assert 0 < (outcome.retry_after_seconds or 0) <= fault["retry_after"] + 10  # type: ignore[operator]
     assert_no_secrets(outcome, access)
@@ -213,9 +213,9 @@ def test_corrupted_response_is_ambiguous_and_resolved_by_observation(
     simulators: Simulators,
 ) -> None:
     if kind == "truncate" and (action_case.slug, action_case.call.action) in EMPTY_RESPONSE_ACTIONS:
-        pytest.skip("its answer has no body to cut")
+        pytest.skip("the response has no body to truncate")
     if kind in ("truncate", "not_json") and (action_case.slug, action_case.call.action) in NO_CONTENT_ACTIONS:
-        pytest.skip("its answer cannot have a body")
+        pytest.skip("a 204 response has no body")
     simulators.inject_fault(kind, slug=action_case.slug, path=action_case.last)
     outcome = adapter.apply(access, action_case.call, with_deadline(attempt_context, kind))
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
@@ -334,11 +334,11 @@ def test_invalid_call_is_rejected_before_any_request(
             assert adapter.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
             assert adapter.observe(access, call, attempt_context).seen is ObservedState.UNREADABLE
     assert simulators.journal(action_case.slug) == []
-    assert sum(bool(adapter.problems(call)) for call in invalid_calls) >= 2
+    assert sum(bool(adapter.problems(call)) for call in invalid_calls) >= 2  # at least the unknown parameter and action
 
 
 @every_provider
-def test_a_connection_without_credentials_sends_nothing(
+def test_connection_without_credentials_sends_no_request(
     action_case: ActionCase,
     adapter: Provider,
     access: ConnectionConfig,
@@ -346,7 +346,7 @@ def test_a_connection_without_credentials_sends_nothing(
     simulators: Simulators,
 ) -> None:
     if action_case.slug == "http":
-        pytest.skip("its headers are optional")
+        pytest.skip("the HTTP provider requires no credentials")
     anonymous_access = replace(access, credentials={})
     assert adapter.apply(anonymous_access, action_case.call, attempt_context).kind in (
         OutcomeKind.NOT_SENT,

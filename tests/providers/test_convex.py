@@ -26,6 +26,7 @@ from rollback_portal.sdk.contract import (
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Responder, respond_by_route, respond_in_sequence, respond_with
 
+# Seeded snapshot from 2026-03-01 02:00 UTC (the ID is in nanoseconds), with 5 users and 3 memberships.
 OLD_SNAPSHOT = "1772330400000000000"
 IMPORT = ActionCall("import_snapshot", {"snapshot": OLD_SNAPSHOT})
 REDEPLOY = ActionCall("redeploy", {"commit": "0c7d8e5"})
@@ -66,9 +67,9 @@ def test_paused_deployment_fails_health_check(
     assert inverse == ActionCall("unpause", {})
     assert convex.apply(access, pause, attempt_context).kind is OutcomeKind.SUCCEEDED
     result = convex.examine(access, ActionCall("health", {}))
-    assert (result.holds, "no function runs" in result.message) == (False, True)
+    assert (result.holds, "Functions are not running" in result.message) == (False, True)
     assert convex.examine(access, ActionCall("query", {"function": "users:count"})).holds is False
-    assert convex.inverse_of(pause, convex.observe(access, pause)) is None, "it was paused before"
+    assert convex.inverse_of(pause, convex.observe(access, pause)) is None, "nothing to undo if it was already paused"
 
 
 # --- deploying -------------------------------------------------------------------------------------------------------
@@ -148,7 +149,7 @@ def test_import_restores_snapshot_and_discards_later_writes(
     simulators.run_action("convex", "write", organisation="derrimut", table="users", count=4)
     outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
-    assert get_document_counts(simulators)["users"] == 9, "nothing is gone while it runs"
+    assert get_document_counts(simulators)["users"] == 9, "no data is removed while the import runs"
     assert convex.verify(access, IMPORT, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
     verification = convex.verify(access, IMPORT, attempt_context)
@@ -182,9 +183,10 @@ def test_import_requires_fresh_safety_copy(
     state = simulators.state("convex")["deployments"]["derrimut"]
     import_latest = ActionCall("import_snapshot", {"snapshot": state["exports"][-1]["name"]})
     outcome = convex.apply(access, import_latest, attempt_context)
-    assert outcome.kind is OutcomeKind.REJECTED, "the newest snapshot is not a copy against itself"
+    assert outcome.kind is OutcomeKind.REJECTED, "the snapshot being imported cannot be its own safety copy"
     assert "export_snapshot" in outcome.message
     assert simulators.journal("convex") == []
+    # A newer export makes the import possible.
     assert (
         convex.apply(access, ActionCall("export_snapshot", {"max_age_minutes": 1}), attempt_context).kind
         is OutcomeKind.SUCCEEDED
@@ -202,7 +204,7 @@ def test_unfinished_export_is_not_a_safety_copy(
     assert convex.apply(access, IMPORT, attempt_context).kind is OutcomeKind.REJECTED
     second_outcome = convex.apply(access, call, attempt_context)
     assert second_outcome.kind is OutcomeKind.RETRY_LATER
-    assert "under way already" in second_outcome.message
+    assert "Another export is in progress" in second_outcome.message
 
 
 def test_snapshot_older_than_step_does_not_satisfy_export(
@@ -230,7 +232,7 @@ def test_snapshot_from_earlier_run_is_not_a_safety_copy(
     run_started_at = datetime.now(UTC) + timedelta(minutes=5)
     outcome = convex.apply(access, IMPORT, replace(attempt_context, run_started_at=run_started_at))
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "This run has made no snapshot" in outcome.message
+    assert "This run has not taken a backup snapshot" in outcome.message
     assert convex.apply(
         access, IMPORT, replace(attempt_context, run_started_at=run_started_at - timedelta(minutes=5))
     ).kind is (OutcomeKind.SUCCEEDED)
@@ -242,7 +244,7 @@ def test_missing_snapshot_is_reported_at_planning(
     call = ActionCall("import_snapshot", {"snapshot": "1700000000000000000"})
     preview = convex.airlock(access, call)
     assert preview is not None
-    assert "cannot be fetched" in preview.refusals[0]
+    assert "Could not download snapshot" in preview.refusals[0]
     assert convex.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("convex") == []
 
@@ -288,13 +290,14 @@ def test_interrupted_upload_is_retryable_not_ambiguous(
 def test_permit_revoked_after_upload_stops_import(
     convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The three upload requests are permitted; the confirmation is not.
     permits = iter([True, True, True, False])
     outcome = convex.apply(access, IMPORT, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert simulators.effects("convex") == []
 
 
-def test_a_large_snapshot_is_uploaded_in_parts(
+def test_large_snapshot_is_uploaded_in_parts(
     convex: Provider,
     access: ConnectionConfig,
     attempt_context: AttemptContext,
@@ -364,15 +367,15 @@ def test_failing_function_reports_error_and_is_not_retried(
     query_requests = [
         request for request in simulators.control("requests?slug=convex") if request["path"] == "/api/query"
     ]
-    assert len(query_requests) == 1, "560 is an answer and no trouble to try again"
+    assert len(query_requests) == 1, "a 560 is a function error and must not be retried"
 
 
 MALFORMED_RESPONSES: list[tuple[str, Responder]] = [
     ("success with 560", respond_with(560, {"status": "success", "value": 1})),
     ("no status", respond_with(200, {"value": 1})),
     ("success without a value", respond_with(200, {"status": "success"})),
-    ("an error of the house", respond_with(400, {"code": "BadJsonBody", "message": "no"})),
-    ("no JSON", respond_with(200, b"<html>")),
+    ("platform error", respond_with(400, {"code": "BadJsonBody", "message": "no"})),
+    ("not JSON", respond_with(200, b"<html>")),
 ]
 
 
@@ -424,14 +427,14 @@ def test_int64_is_parsed_from_every_encoding(encoded: Any, number: int | None) -
 # --- authentication and preflight ---
 
 
-def test_the_preflight_names_deployment_version_and_pipeline(convex: Provider, access: ConnectionConfig) -> None:
+def test_preflight_reports_deployment_version_and_pipeline(convex: Provider, access: ConnectionConfig) -> None:
     findings = {finding.code: finding for finding in convex.check(access)}
     assert set(findings) == {"sign-in", "deployment", "version", "pipeline"}
     assert {finding.level for finding in findings.values()} == {"ok"}
     assert "happy-derrimut-101 (prod)" in findings["deployment"].message
 
 
-def test_a_wrong_key_is_an_error_and_a_wrong_pipeline_token_a_warning(convex: Provider, connect: Connect) -> None:
+def test_wrong_deploy_key_is_error_and_wrong_pipeline_token_is_warning(convex: Provider, connect: Connect) -> None:
     wrong_key_access = connect("convex", credentials={"deploy_key": "prod:x|not-a-key"})
     assert [finding.level for finding in convex.check(wrong_key_access)] == ["error"]
     wrong_token_access = connect("convex", credentials={"pipeline_token": "github_pat_wrong"})
@@ -484,5 +487,5 @@ def test_slow_import_times_out_before_confirmation(
         ConnectionConfig(server.url, SETTINGS, CREDENTIALS), IMPORT, replace(attempt_context, deadline_seconds=1.0)
     )
     assert outcome.kind is OutcomeKind.RETRY_LATER
-    assert "still reading" in outcome.message
+    assert "Timed out waiting for Convex to parse the snapshot" in outcome.message
     assert not any(request.target == "/api/perform_import" for request in server.requests)

@@ -22,13 +22,13 @@ def test_encrypt_decrypt_round_trip() -> None:
 
 def test_ciphertext_moved_to_another_row_does_not_decrypt() -> None:
     token = credentials.encrypt({"token": "secret"}, "connection:1")
-    with pytest.raises(credentials.DecryptionError, match="another connection"):
+    with pytest.raises(credentials.DecryptionError, match="a different connection"):
         credentials.decrypt(token, "connection:2")
 
 
 def test_tampered_ciphertext_does_not_decrypt() -> None:
     token = credentials.encrypt({"token": "secret"}, "connection:1")
-    with pytest.raises(credentials.DecryptionError, match="cannot be opened"):
+    with pytest.raises(credentials.DecryptionError, match="Could not decrypt"):
         credentials.decrypt(token[:-4] + "AAA=", "connection:1")
 
 

@@ -37,7 +37,7 @@ def test_destructive_actions_have_preview_and_no_automatic_undo(provider: Provid
         assert action.reversibility is not Reversibility.AUTOMATIC, action.name
     if destructive:
         assert type(provider).airlock is not Provider.airlock
-        assert provider.support, "a vendor to call stands beside what can destroy"
+        assert provider.support, "a provider with destructive actions needs a support link"
 
 
 @each_provider

@@ -65,15 +65,15 @@ def test_values_of_every_kind_are_stored_as_strings(team: Organisation, ada: Per
         ("project", "forty-two", "must be a number"),
         ("project", "1e5", "must be a number"),
         ("project", "٤٢", "must be a number"),
-        ("project", True, "must be a text"),
-        ("contact", "oncall", "must be a mail address"),
-        ("contact", "a@b@c.example", "must be a mail address"),
-        ("contact", "a@example.com\nBcc: b@example.com", "must be a mail address"),
+        ("project", True, "must be a string"),
+        ("contact", "oncall", "must be a valid email address"),
+        ("contact", "a@b@c.example", "must be a valid email address"),
+        ("contact", "a@example.com\nBcc: b@example.com", "must be a valid email address"),
         ("console", "javascript:alert(1)", "Address not allowed"),
         ("console", "console.example", "Address not allowed"),
         ("console", "http://169.254.169.254/latest/", "Address not allowed"),
         ("console", "https://user:word@93.184.215.14/", "Address not allowed"),
-        ("certificate", "one\x00two", "control character"),
+        ("certificate", "one\x00two", "Control characters are not allowed"),
     ],
 )
 def test_invalid_value_is_rejected_with_field_name(
@@ -100,7 +100,7 @@ def test_each_field_kind_gets_matching_widget() -> None:
         "credentials_headers": "password",
         "base_url": "text",
     }
-    assert list(fields["settings_region"].choices) == [("", "Not said"), ("eu", "eu"), ("us", "us")]
+    assert list(fields["settings_region"].choices) == [("", "Not set"), ("eu", "eu"), ("us", "us")]
 
 
 def test_form_saves_fields_and_never_echoes_credentials(

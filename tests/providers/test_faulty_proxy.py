@@ -47,7 +47,7 @@ def connect_via_proxy(connect: Connect, case: ActionCase | CheckCase, proxy_url:
 
 def mentions_provider(slug: str, text: str) -> bool:
     """Return True if the text identifies the provider. Convex is deployed through GitHub."""
-    return any(name in text for name in (get_provider(slug).name, CONNECTION_NAME, "/health", "pipeline at GitHub"))
+    return any(name in text for name in (get_provider(slug).name, CONNECTION_NAME, "/health", "GitHub Actions"))
 
 
 @pytest.mark.parametrize(("case", "fault"), ACTION_FAULT_CASES, ids=get_param_id)
@@ -69,7 +69,7 @@ def test_action_hit_by_proxy_fault_never_reports_success(
     outcome = get_provider(case.slug).apply(access, case.call, replace(attempt_context, deadline_seconds=0.8))
     changed = bool(simulators.effects(case.slug))
     assert changed is reaches_provider
-    expected = OutcomeKind.REJECTED if fault == "redirect inwards" else OutcomeKind.AMBIGUOUS
+    expected = OutcomeKind.REJECTED if fault == "internal redirect" else OutcomeKind.AMBIGUOUS
     assert outcome.kind is expected, outcome.message
     assert mentions_provider(case.slug, outcome.message)
     assert redact(repr(outcome), extract_secrets(access.credentials)) == repr(outcome)

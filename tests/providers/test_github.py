@@ -43,7 +43,7 @@ def test_commits_on_hotfix_branch_are_not_drift(
     apply_successfully(hub, access, call, attempt_context)
     simulators.run_action("github", "commit", repository=PORTAL, branch="hotfix/PP-12", message="Fix it")
     observation = hub.observe(access, call, attempt_context)
-    assert (observation.seen, "1 commits on top" in observation.summary) == (ObservedState.DESIRED, True)
+    assert (observation.seen, "plus 1 newer commit" in observation.summary) == (ObservedState.DESIRED, True)
 
 
 def test_existing_branch_from_other_source_needs_operator(
@@ -55,11 +55,11 @@ def test_existing_branch_from_other_source_needs_operator(
     call = ActionCall("create_branch", {"branch": "hotfix/PP-12", "source": "v2.30.4"})
     outcome = hub.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
-    assert "a71c0d3" in outcome.message
+    assert "a71c0d3" in outcome.message  # the commit of v2.28.0
     assert BEFORE in outcome.message
     observation = hub.observe(access, call, attempt_context)
     assert (observation.seen, observation.identity["branch"][:7]) == (ObservedState.OTHER, "a71c0d3"), (
-        "and it was left where it is"
+        "the existing branch is unchanged"
     )
 
 
@@ -142,7 +142,7 @@ def test_backup_of_older_head_is_not_a_safety_copy(
     assert hub.observe(access, ActionCall("keep_branch", {}), attempt_context).seen is ObservedState.OTHER
 
 
-def test_a_push_after_the_plan_is_drift(hub: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+def test_push_after_planning_is_drift(hub: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
     planned = hub.observe(access, RESET)
     simulators.run_action("github", "commit", repository=PORTAL, message="Pushed meanwhile")
     assert hub.observe(access, RESET).identity != planned.identity
@@ -151,7 +151,7 @@ def test_a_push_after_the_plan_is_drift(hub: Provider, access: ConnectionConfig,
 def test_reset_preview_reports_lost_commits_and_time_range(hub: Provider, access: ConnectionConfig) -> None:
     preview = hub.airlock(access, RESET)
     assert preview is not None
-    assert preview.loses.startswith(f"4 commits of main after {BEFORE}, up to {LIVE}")
+    assert preview.loses.startswith(f"4 commits on main after {BEFORE}, up to {LIVE}")
     assert "kept-by-rollback-portal/main-9c41e7decc90" in preview.safety_copy
     assert preview.lost_from is not None
     assert preview.lost_until is not None
@@ -163,19 +163,21 @@ def test_reset_preview_reports_lost_commits_and_time_range(hub: Provider, access
 def test_reset_preview_reports_blocking_protections_and_rulesets(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, connect: Connect
 ) -> None:
+    # Branch protection blocks the reset unless it allows force pushes.
     simulators.run_action("github", "protect", repository=PORTAL, branch="main")
     preview = hub.airlock(access, RESET)
     assert preview is not None
-    assert "forbids force pushes" in preview.refusals[0]
+    assert "blocks force pushes" in preview.refusals[0]
     apply_successfully(hub, access, ActionCall("keep_branch", {}), attempt_context)
     outcome = hub.apply(access, RESET, attempt_context)
     assert (outcome.kind, "Cannot force-push" in outcome.message) == (OutcomeKind.REJECTED, True)
     simulators.run_action("github", "protect", repository=PORTAL, branch="main", force=True)
     assert hub.airlock(access, RESET).refusals == ()
+    # So do a freeze ruleset and a missing branch.
     apply_successfully(hub, access, ActionCall("freeze", {}), attempt_context)
     assert any("ruleset" in text for text in hub.airlock(access, RESET).refusals)
     assert any(
-        "no branch" in text
+        "Branch nowhere not found" in text
         for text in hub.airlock(access, replace(RESET, parameters={"commit": "v2.30.4", "branch": "nowhere"})).refusals
     )
 
@@ -189,4 +191,5 @@ def test_app_on_bypass_list_can_reset_during_freeze(
     assert hub.airlock(app_access, RESET).refusals == ()
     apply_successfully(hub, app_access, ActionCall("keep_branch", {}), attempt_context)
     apply_successfully(hub, app_access, RESET, attempt_context)
+    # A personal token is not on the bypass list.
     assert hub.airlock(connect("github"), ActionCall("reset_branch", {"commit": "v2.28.0"})).refusals

@@ -50,6 +50,7 @@ def test_installation_token_is_cached_until_shortly_before_expiry(
     assert hub.observe(app_access, BRANCH, attempt_context).seen is ObservedState.DESIRED
     assert count_token_exchanges(log) == 1
     token, expires_at, _ = next(iter(app_auth._token_cache.values()))
+    # The token lasts one hour; move both clocks to 200 seconds before it expires.
     monkeypatch.setattr(app_auth.time, "time", lambda: expires_at - 200)
     simulators.advance(3400)
     assert hub.observe(app_access, BRANCH, attempt_context).seen is ObservedState.DESIRED
@@ -67,9 +68,11 @@ def test_preflight_requests_new_token_and_names_app(
 ) -> None:
     for _ in range(2):
         findings = hub.check(app_access)
-        assert "the key of a GitHub App, whose token the portal renews" in findings[0].message
+        assert "a GitHub App private key" in findings[0].message
         assert get_finding_levels(findings, "freeze") == set()
-        assert get_finding_levels(findings, "rights") == {"ok"}, "though GitHub says of every app that it may not push"
+        assert get_finding_levels(findings, "rights") == {"ok"}, (
+            "GitHub reports push=false for every app, which must be ignored"
+        )
     assert count_token_exchanges(log) == 2
 
 
@@ -78,7 +81,9 @@ def test_preflight_names_missing_app_permissions(
 ) -> None:
     simulators.update_settings("github", rights="write")
     (missing_permissions,) = [
-        finding for finding in hub.check(app_access) if finding.message.startswith("The app lacks")
+        finding
+        for finding in hub.check(app_access)
+        if finding.message.startswith("The app is missing write permission")
     ]
     assert (missing_permissions.level, "administration (freezes)" in missing_permissions.message) == ("warning", True)
     simulators.update_settings("github", rights="read")
@@ -97,10 +102,10 @@ def test_rejected_token_is_evicted_from_cache(
 RESET = ActionCall("reset_branch", {"branch": "main", "commit": "4f1c2d9"})
 STATUS = ActionCall("commit_status", {})
 READS: dict[str, Callable[[Provider, ConnectionConfig, AttemptContext], Any]] = {
-    "before a look": lambda hub, app_access, attempt: hub.observe(app_access, BRANCH, attempt),
-    "before a change": lambda hub, app_access, attempt: hub.apply(app_access, BRANCH, attempt),
-    "for a check": lambda hub, app_access, attempt: hub.examine(app_access, STATUS),
-    "for the airlock": lambda hub, app_access, attempt: hub.airlock(app_access, RESET),
+    "observe": lambda hub, app_access, attempt: hub.observe(app_access, BRANCH, attempt),
+    "apply": lambda hub, app_access, attempt: hub.apply(app_access, BRANCH, attempt),
+    "check": lambda hub, app_access, attempt: hub.examine(app_access, STATUS),
+    "data loss preview": lambda hub, app_access, attempt: hub.airlock(app_access, RESET),
 }
 
 
@@ -122,10 +127,10 @@ def test_revoked_token_is_evicted_on_first_rejected_read(
 @pytest.mark.parametrize(
     ("settings_overrides", "credentials", "message"),
     [
-        ({"app_id": ""}, {}, "enter the app id"),
-        ({"app_id": "7"}, {}, "or has another id"),
+        ({"app_id": ""}, {}, "requires an app ID"),
+        ({"app_id": "7"}, {}, "or check the app ID"),
         ({"repository": "acme/other"}, {}, "is not installed on acme/other"),
-        ({}, {"private_key": "-----BEGIN RSA PRIVATE KEY-----\nnonsense"}, "cannot be used"),
+        ({}, {"private_key": "-----BEGIN RSA PRIVATE KEY-----\nnonsense"}, "Invalid GitHub App private key"),
     ],
 )
 def test_app_authentication_failure_is_reported_without_mutation(

@@ -44,6 +44,7 @@ def test_created_object_is_found_after_lost_response(
     assert hub.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert hub.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
     other_marker_state = hub.observe(access, call, replace(attempt_context, marker="rp-marker-2")).seen
+    # Links are found by URL, whatever the marker.
     assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
 
@@ -60,8 +61,8 @@ def test_unsupported_fields_are_written_to_issue_body(
     issue = get_issue(simulators, int(outcome.evidence["issue"]))
     assert outcome.external_url.endswith(f"/issues/{issue['number']}")
     assert (issue["labels"], issue["assignees"]) == (["Incident"], [])
-    assert "Priority: urgent\n\nFor: " in issue["body"]
-    assert "@org/team" not in issue["body"], "nobody is called by the words of others"
+    assert "Priority: urgent\n\nAssignee: " in issue["body"]
+    assert "@org/team" not in issue["body"], "user text must not trigger mentions"
     assigned_call = ActionCall("create_issue", {**CREATE.parameters, "assignee": "@rollback-portal"})
     second_outcome = apply_successfully(hub, access, assigned_call, replace(attempt_context, marker="rp-marker-2"))
     assert get_issue(simulators, int(second_outcome.evidence["issue"]))["assignees"] == ["rollback-portal"]
@@ -73,6 +74,7 @@ def test_status_names_of_other_trackers_are_mapped(
     assert hub.observe(access, set_status_call("In Progress")).seen is ObservedState.DESIRED
     assert hub.observe(access, set_status_call("Done")).identity == {"status": "open"}
     apply_successfully(hub, access, set_status_call("Won’t do"), attempt_context)
+    # GitHub cannot change the reason of a closed issue, so it has to be reopened first.
     observation = hub.observe(access, set_status_call("done"))
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"status": "not planned"})
     outcome = hub.apply(access, set_status_call("done"), attempt_context)
@@ -88,9 +90,9 @@ def test_status_names_of_other_trackers_are_mapped(
     ("call", "message"),
     [
         (set_status_call("Shipped"), "open, done, not planned or duplicate"),
-        (set_status_call("done", "PP-12"), "write its number"),
-        (replace(LINK, parameters={**LINK.parameters, "url": "javascript:alert(1)"}), "web address"),
-        (ActionCall("create_issue", {**CREATE.parameters, "status": "Done"}), "makes every issue open"),
+        (set_status_call("done", "PP-12"), "expected an issue number"),
+        (replace(LINK, parameters={**LINK.parameters, "url": "javascript:alert(1)"}), "must be an HTTP or HTTPS URL"),
+        (ActionCall("create_issue", {**CREATE.parameters, "status": "Done"}), "New GitHub issues are always open"),
     ],
 )
 def test_invalid_call_is_rejected_before_any_mutation(
@@ -109,7 +111,10 @@ def test_issue_reference_must_belong_to_this_repository(hub: Provider, access: C
     for name in ("12", "#12", f"{PORTAL}#12", f"https://github.com/{PORTAL}/issues/12"):
         assert hub.observe(access, set_status_call("open", name)).seen is ObservedState.DESIRED, name
     observation = hub.observe(access, set_status_call("open", "acme/other#12"))
-    assert (observation.seen, "not in motion-mavericks/portal" in observation.summary) == (
+    assert (
+        observation.seen,
+        "not in this connection's repository, motion-mavericks/portal" in observation.summary,
+    ) == (
         ObservedState.UNREADABLE,
         True,
     )

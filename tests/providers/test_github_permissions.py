@@ -127,7 +127,7 @@ def test_pagination_uses_page_numbers_not_link_url(hub: Provider, serve: Serve) 
     server = serve(respond_by_route({"GET /repos/acme/portal/deployments": page_response}))
     hub.observe(build_access(server), ActionCall("deployment_status", {"environment": "x", "state": "success"}))
     pages = [request.target.partition("&page=")[2] for request in server.requests if "page=" in request.target]
-    assert pages[:3] == ["1", "2", "3"], "and never the address in the header"
+    assert pages[:3] == ["1", "2", "3"], "the URL in the Link header is never followed"
 
 
 def test_webhook_accepts_github_documented_signature(hub: Provider) -> None:

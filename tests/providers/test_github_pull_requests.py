@@ -28,8 +28,9 @@ __all__ = ["access", "hub"]
 def test_revert_is_opened_found_and_merged_by_original_number(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Pull request 47 shipped v2.31.0 and is the last one in the seed.
     merge = ActionCall("merge_pull_request", {"reverts": 47})
-    assert hub.observe(access, merge, attempt_context).seen is ObservedState.UNREADABLE, "there is none to merge yet"
+    assert hub.observe(access, merge, attempt_context).seen is ObservedState.UNREADABLE, "no revert has been opened yet"
     assert hub.apply(access, merge, attempt_context).kind is OutcomeKind.REJECTED
     outcome = apply_successfully(hub, access, REVERT, attempt_context)
     assert outcome.evidence == {"pull_request": 48}
@@ -97,7 +98,7 @@ def test_conflicting_revert_suggests_restore_branch(
     assert "restore_branch" in outcome.message
 
 
-def test_a_pull_request_that_was_not_merged_cannot_be_reverted(
+def test_unmerged_pull_request_cannot_be_reverted(
     hub: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     number = simulators.run_action("github", "propose", repository=PORTAL, branch="x", message="Open")["number"]
@@ -123,7 +124,7 @@ def test_queued_merge_is_verified_once_queue_completes(
     simulators.update_settings("github", merge_queue=required_by)
     call = ActionCall("merge_pull_request", {"reverts": 47})
     assert (
-        "when the checks of the merge queue have passed"
+        "will be merged when the merge queue checks pass"
         in apply_successfully(hub, access, call, attempt_context).message
     )
     assert "in the merge queue: awaiting checks" in hub.verify(access, call, attempt_context).message
@@ -153,7 +154,7 @@ def test_merge_method_is_one_the_branch_rules_allow() -> None:
     assert methods == ["merge", "squash", "merge", "rebase"]
 
 
-def test_a_renamed_repository_is_found_under_its_new_name(
+def test_renamed_repository_is_found_under_new_name(
     hub: Provider,
     access: ConnectionConfig,
     attempt_context: AttemptContext,
@@ -167,7 +168,7 @@ def test_a_renamed_repository_is_found_under_its_new_name(
     (warning,) = [
         finding for finding in hub.check(access) if finding.code == "repository" and finding.level == "warning"
     ]
-    assert "GitHub calls the repository motion-mavericks/web now" in warning.message
+    assert "The repository is now named motion-mavericks/web" in warning.message
 
 
 @pytest.mark.parametrize(

@@ -130,9 +130,9 @@ def find_violations(
     if request_body and (body := definition.get("body")):
         yield from (f"{name}: sent {violation}" for violation in _check_value(body, parse_body(request_body), ""))
     if status < 300 and str(status) not in definition["answers"]:
-        yield f"{name} does not answer {status}"
+        yield f"{name} does not return {status}"
     elif status < 300 and response_body.strip() and (shape := definition["answers"][str(status)]):
-        yield from (f"{name}: answered {violation}" for violation in _check_value(shape, json.loads(response_body), ""))
+        yield from (f"{name}: returned {violation}" for violation in _check_value(shape, json.loads(response_body), ""))
 
 
 def parse_body(body: bytes) -> Any:
@@ -169,18 +169,18 @@ def _check_value(shape: Shape, value: Any, path: str) -> Iterator[str]:
         for element in value if isinstance(value, list) else []:
             yield from _check_value(shape[0], element, f"{path}[]")
         if not isinstance(value, list):
-            yield f"{path or 'a value'} that is no list"
+            yield f"{path or 'a value'} that is not a list"
     elif isinstance(shape, dict):
         yield from _check_object(shape, value, path)
     elif not isinstance(value, PYTHON_TYPES[shape.rstrip("?")]) or (isinstance(value, bool) and shape[:4] != "bool"):
-        yield f"{path}, which is no {shape}"
+        yield f"{path}, which is not of type {shape}"
 
 
 def _check_object(shape: Mapping[str, Shape], value: Any, path: str) -> Iterator[str]:
     if value is None and "?" in shape:
         return
     if not isinstance(value, dict):
-        yield f"{path or 'a value'} that is no object"
+        yield f"{path or 'a value'} that is not an object"
         return
     fields = {name.rstrip("!"): field_shape for name, field_shape in shape.items()}
     for name in value:

@@ -6,6 +6,7 @@ from apps.providers.simulation import Simulators
 from tests.simulators import RawResponse, send_request
 
 VERCEL_TOKEN = "vercel_simulated_motion_mavericks"
+# Seeded production deployments, newest first.
 LIVE, PREVIOUS, OLDER = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"
 
 

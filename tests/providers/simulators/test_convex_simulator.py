@@ -10,6 +10,7 @@ import pytest
 from apps.providers.simulation import Simulators
 from tests.simulators import RawResponse, send_request
 
+# ID of the seeded snapshot, which has 5 users.
 SNAPSHOT = "1772330400000000000"
 
 
@@ -35,7 +36,7 @@ def test_public_function_needs_no_authentication(simulators: Simulators) -> None
     response = run_query(simulators, "users:count")
     assert (response.status, response.json()) == (200, {"status": "success", "value": 5, "logLines": []})
     assert run_query(simulators, "users:count", args=[{}]).json()["value"] == 5, (
-        "the list that JavaScript's client sends"
+        "the JavaScript client wraps the arguments in a list"
     )
 
 
@@ -91,14 +92,14 @@ def test_exports_run_one_at_a_time_and_produce_zip(simulators: Simulators, auth_
         assert json.loads(archive.read("users/documents.jsonl").decode().splitlines()[0])["_id"] == "k17user0"
 
 
-def upload_import(simulators: Simulators, key: dict[str, str], content: bytes, mode: str = "replace") -> str:
+def upload_import(simulators: Simulators, headers: dict[str, str], content: bytes, mode: str = "replace") -> str:
     base = f"{simulators.get_url('convex')}/api/import"
-    token = send_request(f"{base}/start_upload", "POST", headers=key).json()["uploadToken"]
+    token = send_request(f"{base}/start_upload", "POST", headers=headers).json()["uploadToken"]
     part = send_request(
-        f"{base}/upload_part?uploadToken={token}&partNumber=1", "POST", headers=key, body=content
+        f"{base}/upload_part?uploadToken={token}&partNumber=1", "POST", headers=headers, body=content
     ).json()
     body = {"import": {"mode": mode, "format": "zip"}, "uploadToken": token, "partTokens": [part]}
-    import_id: str = send_request(f"{base}/finish_upload", "POST", headers=key, data=body).json()["importId"]
+    import_id: str = send_request(f"{base}/finish_upload", "POST", headers=headers, data=body).json()["importId"]
     return import_id
 
 
@@ -121,8 +122,8 @@ def test_import_needs_confirmation_and_runs_asynchronously(
     )
     simulators.advance(30)
     (import_job,) = run_query(simulators, "_system/cli/queryImport:list", headers=auth_headers).json()["value"]
-    assert import_job["state"] == {"state": "completed", "num_rows_written": "8"}
-    assert run_query(simulators, "users:count").json()["value"] == 5
+    assert import_job["state"] == {"state": "completed", "num_rows_written": "8"}  # all tables of the snapshot
+    assert run_query(simulators, "users:count").json()["value"] == 5  # the three added users are gone
 
 
 def test_invalid_zip_fails_before_confirmation(simulators: Simulators, auth_headers: dict[str, str]) -> None:

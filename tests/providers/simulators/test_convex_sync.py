@@ -83,7 +83,7 @@ def test_deploy_key_reads_snapshots_and_mutation_is_journalled(
     sync_client.send(type="Mutation", requestId=1, udfPath="users:add", args=[{"name": "ada"}])
     response = sync_client.receive()
     assert (response["type"], response["success"]) == ("MutationResponse", True)
-    assert sync_client.receive()["modifications"] == [], "no query of this line has another answer now"
+    assert sync_client.receive()["modifications"] == [], "no subscribed query has a new result"
     assert [effect["kind"] for effect in simulators.effects("convex")] == ["mutation"]
 
 

@@ -10,6 +10,7 @@ from apps.providers.simulation import Simulators
 from tests.simulators import send_request
 
 REPOSITORY_NAME = "motion-mavericks/portal"
+# Commits of v2.30.4 and v2.31.0 in the simulator's seed.
 PREVIOUS, LIVE = "4be02aa", "9c41e7d"
 
 
@@ -122,7 +123,7 @@ def test_earlier_tree_is_restored_by_pull_request(repository: Repository) -> Non
     assert repository.get_pull(pull.number).is_merged()
 
 
-def test_a_merged_pull_request_is_reverted_over_graphql(repository: Repository, simulators: Simulators) -> None:
+def test_merged_pull_request_is_reverted_over_graphql(repository: Repository, simulators: Simulators) -> None:
     query = "mutation($input: RevertPullRequestInput!) { revertPullRequest(input: $input) { %s } }"
     selection = "pullRequest { number } revertPullRequest { number headRefName state url }"
     variables = {"input": {"pullRequestId": repository.get_pull(47).raw_data["node_id"]}}
@@ -130,6 +131,7 @@ def test_a_merged_pull_request_is_reverted_over_graphql(repository: Repository, 
     _, response = requester.graphql_query(query % selection, variables)
     revert_pull = response["data"]["revertPullRequest"]["revertPullRequest"]
     assert (revert_pull["state"], revert_pull["headRefName"]) == ("OPEN", "revert-47-feature/v2.31.0")
+    # The revert branch already exists.
     with pytest.raises(GithubException):
         requester.graphql_query(query % selection, variables)
     simulators.update_settings("github", revert_conflicts=True)
@@ -203,7 +205,7 @@ def test_client_retry_after_502_dispatches_twice(repository: Repository, simulat
 
 def test_statuses_and_deployments(repository: Repository) -> None:
     commit = repository.get_commit("main")
-    assert commit.get_combined_status().state == "pending", "as long as nobody has reported"
+    assert commit.get_combined_status().state == "pending", "no status has been reported yet"
     commit.create_status("success", context="smoke")
     commit.create_status("failure", context="lint")
     combined = commit.get_combined_status()
@@ -218,7 +220,7 @@ def test_statuses_and_deployments(repository: Repository) -> None:
     assert [environment.name for environment in repository.get_environments()] == ["production", "staging"]
 
 
-def test_a_protected_branch_refuses_force(repository: Repository) -> None:
+def test_protected_branch_rejects_force_push(repository: Repository) -> None:
     main = repository.get_branch("main")
     with pytest.raises(GithubException) as unprotected:
         main.get_protection()
@@ -255,6 +257,7 @@ def test_issue_is_created_commented_on_and_closed(repository: Repository) -> Non
     issue = repository.create_issue(
         "Share links fail", body="Since v2.31.0", labels=["incident"], assignee="rollback-portal"
     )
+    # Issues and pull requests share one sequence, and the seed ends at pull request 47.
     assert (issue.number, issue.state, [label.name for label in issue.labels]) == (48, "open", ["incident"])
     issue.create_comment("Rolled back.")
     assert [comment.body for comment in issue.get_comments()] == ["Rolled back."]
@@ -265,4 +268,4 @@ def test_issue_is_created_commented_on_and_closed(repository: Repository) -> Non
     )
     assert [open_issue.number for open_issue in repository.get_issues(state="open")] == [12, 11]
     with pytest.raises(GithubException, match="Validation Failed"):
-        repository.create_issue("For nobody", assignee="nobody")
+        repository.create_issue("Unknown assignee", assignee="nobody")

@@ -34,7 +34,7 @@ def test_sdk_key_reads_environment_flags(launchdarkly: LaunchDarkly, simulators:
     assert send_request(f"{url}/bulk", "POST", headers={"Authorization": key}, data=[]).status == 202
 
 
-def test_a_semantic_patch_without_its_content_type_is_400(launchdarkly: LaunchDarkly) -> None:
+def test_semantic_patch_without_content_type_returns_400(launchdarkly: LaunchDarkly) -> None:
     body = {"environmentKey": "production", "instructions": [{"kind": "turnFlagOff"}]}
     assert launchdarkly("PATCH", f"/flags/portal/{FLAG}", body).status == 400
     assert launchdarkly.get_production_config(FLAG)["on"] is True
@@ -46,7 +46,7 @@ def test_json_patch_toggles_flag(launchdarkly: LaunchDarkly) -> None:
     assert launchdarkly.get_production_config(FLAG)["on"] is False
 
 
-def test_a_json_patch_whose_test_fails_changes_nothing(launchdarkly: LaunchDarkly) -> None:
+def test_json_patch_with_failing_test_changes_nothing(launchdarkly: LaunchDarkly) -> None:
     version = launchdarkly("GET", f"/flags/portal/{FLAG}").json()["_version"]
     turn_off = {"op": "replace", "path": "/environments/production/on", "value": False}
     for expected_version, status in ((version - 1, 409), (version, 200)):
@@ -55,7 +55,7 @@ def test_a_json_patch_whose_test_fails_changes_nothing(launchdarkly: LaunchDarkl
         assert launchdarkly.get_production_config(FLAG)["on"] is (status == 409)
 
 
-def test_a_dry_run_changes_nothing(launchdarkly: LaunchDarkly) -> None:
+def test_dry_run_changes_nothing(launchdarkly: LaunchDarkly) -> None:
     content_type = "application/json; domain-model=launchdarkly.semanticpatch"
     body = {"environmentKey": "production", "instructions": [{"kind": "turnFlagOff"}]}
     response = launchdarkly("PATCH", f"/flags/portal/{FLAG}?dryRun=true", body, Content_Type=content_type)
@@ -100,7 +100,7 @@ def test_required_approval_blocks_patch_until_request_is_applied(
 
 def test_flags_are_paginated_with_environments_on_request(launchdarkly: LaunchDarkly) -> None:
     first_page = launchdarkly("GET", "/flags/portal?limit=3&filter=filterEnv:production").json()
-    assert (len(first_page["items"]), first_page["totalCount"]) == (3, 5)
+    assert (len(first_page["items"]), first_page["totalCount"]) == (3, 5)  # the seed has five flags
     assert set(first_page["items"][0]["environments"]) == {"production"}
     next_page = send_request(
         f"{launchdarkly.base}{first_page['_links']['next']['href']}", headers=launchdarkly.headers
@@ -118,6 +118,7 @@ def test_audit_log_records_flag_changes(launchdarkly: LaunchDarkly, simulators: 
     assert [entry["titleVerb"] for entry in entries] == ["turned on the flag", "turned off the flag"]
     assert entries[1]["comment"] == "INC-1 step 1"
     assert launchdarkly.get_production_config(FLAG)["on"] is True
+    # Pruning the log keeps the newest entry.
     assert simulators.run_action("launchdarkly", "tidy", organisation="motion-mavericks", keep=1) == {"removed": 1}
     (remaining_entry,) = launchdarkly("GET", f"/auditlog?spec=proj/portal:env/production:flag/{FLAG}").json()["items"]
     assert remaining_entry["_id"] == entries[0]["_id"]

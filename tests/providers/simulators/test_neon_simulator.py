@@ -47,7 +47,7 @@ def build_restore_body(**overrides: str) -> dict[str, str]:
     }
 
 
-def test_a_restore_keeps_id_and_name_and_moves_the_old_content_and_children(neon: Neon, simulators: Simulators) -> None:
+def test_restore_keeps_branch_id_and_moves_old_data_and_children_to_backup(neon: Neon, simulators: Simulators) -> None:
     response = neon("POST", RESTORE, build_restore_body())
     assert response.status == 200
     assert (response.json()["branch"]["id"], response.json()["branch"]["current_state"]) == (MAIN, "resetting")
@@ -62,6 +62,7 @@ def test_a_restore_keeps_id_and_name_and_moves_the_old_content_and_children(neon
         branch_id: neon("GET", f"/branches/{branch_id}/schema?db_name=portal").json()["sql"]
         for branch_id in (MAIN, backup["id"])
     }
+    # v2.31.0 migrated the schema less than an hour ago, so only the backup has its change.
     assert "v2_31_0" not in schema[MAIN]
     assert "v2_31_0" in schema[backup["id"]]
 
@@ -73,7 +74,7 @@ def test_operations_run_sequentially_and_lock_project(neon: Neon, simulators: Si
     simulators.advance(2.5)
     assert neon("GET", f"/operations/{operation_id}").json()["operation"]["status"] == "finished"
     statuses = [operation["status"] for operation in neon("GET", "/operations").json()["operations"]]
-    assert statuses == ["scheduling", "scheduling", "running", "finished"], "the newest first"
+    assert statuses == ["scheduling", "scheduling", "running", "finished"], "operations are listed newest first"
     simulators.advance(7)
     assert neon("POST", "/branches", {"branch": {"name": "x"}}).status == 201
 
@@ -83,6 +84,7 @@ def test_operations_are_paginated(neon: Neon, simulators: Simulators) -> None:
     simulators.advance(9)
     page = neon("GET", "/operations?limit=3").json()
     next_page = neon("GET", f"/operations?limit=3&cursor={page['pagination']['cursor']}").json()
+    # A restore consists of four operations.
     assert (len(page["operations"]), len(next_page["operations"]), "pagination" in next_page) == (3, 1, False)
 
 
@@ -124,7 +126,7 @@ def test_point_in_time_branch_has_parent_and_timestamp(neon: Neon, simulators: S
     assert neon("DELETE", f"/branches/{branch['id']}").status == 204
 
 
-def test_parents_and_the_default_branch_are_not_deleted(neon: Neon) -> None:
+def test_default_branch_with_children_cannot_be_deleted(neon: Neon) -> None:
     assert neon("DELETE", f"/branches/{MAIN}").status == 422
 
 
@@ -144,7 +146,7 @@ def test_finalising_snapshot_restore_swaps_branches(neon: Neon, simulators: Simu
     assert neon("POST", f"/branches/{restored_id}/finalize_restore", {}).status == 200
     assert (neon.get_branch("main")["id"], neon.get_branch("main (old)")["id"]) == (restored_id, MAIN)
     (endpoint,) = neon("GET", "/endpoints").json()["endpoints"]
-    assert endpoint["branch_id"] == restored_id, "the address that applications use moves with it"
+    assert endpoint["branch_id"] == restored_id, "the endpoint moves to the restored branch"
     simulators.advance(5)
     assert neon("POST", f"/branches/{restored_id}/finalize_restore", {}).status == 400
 
@@ -168,7 +170,7 @@ def test_error_echoes_request_id(neon: Neon) -> None:
     assert (response.status, response.json()["request_id"]) == (404, "mine")
 
 
-def test_a_key_sees_its_own_organisation_only(simulators: Simulators) -> None:
+def test_api_key_is_scoped_to_its_organisation(simulators: Simulators) -> None:
     key = simulators.describe()["neon"]["organisations"]["partpulse"]["credentials"]["api_key"]
     headers = {"Authorization": f"Bearer {key}"}
     base = f"{simulators.get_url('neon')}/api/v2/projects"
@@ -177,4 +179,6 @@ def test_a_key_sees_its_own_organisation_only(simulators: Simulators) -> None:
         "quiet-partpulse-028834"
     ]
     assert send_request(base, headers={"Authorization": "Bearer nobody"}).status == 401
-    assert send_request(f"{simulators.get_url('neon')}/projects", headers=headers).status == 404, "all is below /api/v2"
+    assert send_request(f"{simulators.get_url('neon')}/projects", headers=headers).status == 404, (
+        "all routes are under /api/v2"
+    )

@@ -28,7 +28,7 @@ def test_500_can_occur_before_or_after_effect(vercel: Vercel, simulators: Simula
 
 
 @pytest.mark.parametrize(("kind", "effects"), [("reset_before", 0), ("reset_after", 1)])
-def test_a_reset_comes_before_or_after_the_effect(
+def test_connection_reset_can_occur_before_or_after_effect(
     vercel: Vercel, simulators: Simulators, kind: str, effects: int
 ) -> None:
     simulators.inject_fault(kind, slug="vercel")
@@ -105,7 +105,7 @@ def test_delayed_effect_applies_after_client_times_out(vercel: Vercel, simulator
     assert count_effects(simulators) == 0
     deadline = monotonic() + 5
     while not count_effects(simulators):
-        assert monotonic() < deadline, "The delayed effect never came."
+        assert monotonic() < deadline, "The delayed effect was never applied."
 
 
 def test_429_fault_sets_provider_specific_retry_headers(vercel: Vercel, simulators: Simulators) -> None:
@@ -136,18 +136,19 @@ def test_flapping_reads_alternate(vercel: Vercel, simulators: Simulators) -> Non
 
 def test_fault_honours_skip_and_times(vercel: Vercel, simulators: Simulators) -> None:
     simulators.inject_fault("status", slug="vercel", status=503, skip=1, times=2, path="rollback")
+    # Without a fault, rolling back to the live deployment returns 409.
     statuses = [vercel.rollback(LIVE).status for _ in range(4)]
     assert statuses == [409, 503, 503, 409]
 
 
-def test_changes_without_an_attempt_id_can_be_refused(vercel: Vercel, simulators: Simulators) -> None:
+def test_write_without_attempt_id_is_rejected_when_required(vercel: Vercel, simulators: Simulators) -> None:
     simulators.update_settings("vercel", require_attempt_id=True)
     assert (vercel.rollback(PREVIOUS).status, count_effects(simulators)) == (428, 0)
     assert vercel.rollback(PREVIOUS, X_Attempt_Id="a-1").status == 201
 
 
 def test_unknown_fault_kind_raises(simulators: Simulators) -> None:
-    with pytest.raises(SimulatorProcessError, match="Kinds:"):
+    with pytest.raises(SimulatorProcessError, match="Unknown fault kind"):
         simulators.inject_fault("explode")
 
 

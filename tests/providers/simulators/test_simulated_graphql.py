@@ -43,12 +43,12 @@ def test_only_selected_fields_are_resolved_with_arguments() -> None:
 )
 def test_invalid_document_is_rejected_before_execution(query: str, expected_error: str) -> None:
     with pytest.raises(InvalidQueryError, match=expected_error):
-        execute_query(query, viewer={"id": "1"}, issueCreate=lambda _: pytest.fail("nothing may be carried out"))
+        execute_query(query, viewer={"id": "1"}, issueCreate=lambda _: pytest.fail("no resolver should run"))
 
 
 def test_unknown_variable_field_is_rejected_before_execution() -> None:
     mutation = "mutation($i: RevertPullRequestInput!) { revertPullRequest(input: $i) { pullRequest { id } } }"
-    roots = {"revertPullRequest": lambda _: pytest.fail("nothing may be carried out")}
+    roots = {"revertPullRequest": lambda _: pytest.fail("no resolver should run")}
     request = {"query": mutation, "variables": {"i": {"pullRequestId": "PR_1", "heading": "x"}}}
     with pytest.raises(InvalidQueryError, match="heading"):
         execute_request(request, load_schema(graph.__file__), dict.fromkeys(OPERATION_TYPES, roots))

@@ -19,7 +19,7 @@ def test_journal_records_request_effect_and_response(simulators: Simulators) -> 
     assert (entry["status"], entry["ending"]) == (201, "answered")
 
 
-def test_a_refused_change_has_no_effect_in_the_journal(simulators: Simulators) -> None:
+def test_rejected_request_is_journalled_without_effects(simulators: Simulators) -> None:
     Vercel(simulators).rollback("dpl_unknown")
     (entry,) = simulators.journal()
     assert (entry["status"], entry["effects"], entry["effect_at"]) == (404, [], None)

@@ -23,19 +23,20 @@ def run_command(*arguments: str) -> "subprocess.CompletedProcess[str]":
 
 
 def test_describe_prints_connection_details_and_exits() -> None:
-    world = json.loads(run_command("--port", "9100", "--describe").stdout)
-    assert set(world) == set(SIMULATOR_MODULES)
-    assert world["vercel"]["base_url"] == "http://127.0.0.1:9100/vercel"
-    assert world["vercel"]["settings"] == {"project_id": "prj_portal", "team_id": "team_motion"}
-    for description in world.values():
+    descriptions = json.loads(run_command("--port", "9100", "--describe").stdout)
+    assert set(descriptions) == set(SIMULATOR_MODULES)
+    assert descriptions["vercel"]["base_url"] == "http://127.0.0.1:9100/vercel"
+    assert descriptions["vercel"]["settings"] == {"project_id": "prj_portal", "team_id": "team_motion"}
+    for description in descriptions.values():
         assert {"base_url", "settings", "credentials", "objects"} <= set(description)
         assert set(description["organisations"]) == {"motion-mavericks", "partpulse", "derrimut", "pulse"}
 
 
 def test_described_fields_match_contract_names() -> None:
-    world = json.loads(run_command("--port", "9100", "--describe").stdout)
+    descriptions = json.loads(run_command("--port", "9100", "--describe").stdout)
     names = {
-        slug: (set(description["settings"]), set(description["credentials"])) for slug, description in world.items()
+        slug: (set(description["settings"]), set(description["credentials"]))
+        for slug, description in descriptions.items()
     }
     assert names["launchdarkly"] == ({"project_key", "environment_key"}, {"token"})
     assert names["upstash"] == (set(), {"rest_token"})
@@ -50,14 +51,14 @@ def test_port_in_use_fails_with_one_line_error() -> None:
         process = run_command("--port", str(port))
     assert process.returncode == 1
     assert process.stderr.count("\n") == 1
-    assert f"Port {port} on 127.0.0.1 is taken." in process.stderr
+    assert f"port {port} on 127.0.0.1 is in use" in process.stderr
 
 
 def test_unusable_data_dir_fails_with_one_line_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("not a folder")
     process = run_command("--port", "0", "--data-dir", str(tmp_path / "file"))
     assert (process.returncode, process.stderr.count("\n")) == (1, 1)
-    assert "choose another folder" in process.stderr
+    assert "Use --data-dir to select another directory" in process.stderr
 
 
 def test_neither_django_nor_a_database_is_needed() -> None:
@@ -80,9 +81,7 @@ def test_each_provider_has_prefix_url_and_unique_root_url() -> None:
         assert len({simulators.get_root_url(slug) for slug in SIMULATOR_MODULES}) == len(SIMULATOR_MODULES)
 
 
-@pytest.mark.skipif(
-    not Path("/proc/self/smaps_rollup").exists(), reason="Only Linux tells a process's share of memory."
-)
+@pytest.mark.skipif(not Path("/proc/self/smaps_rollup").exists(), reason="Measuring PSS requires Linux.")
 def test_process_stays_under_memory_limit() -> None:
     with run() as simulators:
         for slug in SIMULATOR_MODULES:
@@ -98,25 +97,25 @@ def test_control_endpoint_requires_json_and_rejects_unknown_names(simulators: Si
         send_request(f"{control_url}/reset", "POST", headers={"Content-Type": "text/plain"}, body=b"{}").status == 415
     )
     assert send_request(f"{control_url}/nothing").status == 404
-    with pytest.raises(SimulatorProcessError, match="has no setting"):
+    with pytest.raises(SimulatorProcessError, match="Unknown settings for vercel"):
         simulators.update_settings("vercel", colour="red")
-    with pytest.raises(SimulatorProcessError, match="knows no deed"):
+    with pytest.raises(SimulatorProcessError, match="Unknown control action"):
         simulators.run_action("vercel", "dance")
     assert send_request(f"http://127.0.0.1:{simulators.port}/nobody/x").status == 404
 
 
 def test_malformed_json_returns_400_from_each_provider(simulators: Simulators) -> None:
-    world = simulators.describe()
+    descriptions = simulators.describe()
     calls = {
-        "vercel": ("PATCH", "/v9/projects/portal", f"Bearer {world['vercel']['credentials']['token']}"),
+        "vercel": ("PATCH", "/v9/projects/portal", f"Bearer {descriptions['vercel']['credentials']['token']}"),
         "launchdarkly": (
             "PATCH",
             "/api/v2/flags/portal/new-share-links",
-            world["launchdarkly"]["credentials"]["token"],
+            descriptions["launchdarkly"]["credentials"]["token"],
         ),
-        "upstash": ("POST", "/", f"Bearer {world['upstash']['credentials']['rest_token']}"),
+        "upstash": ("POST", "/", f"Bearer {descriptions['upstash']['credentials']['rest_token']}"),
         "pagerduty": ("POST", "/v2/enqueue", ""),
-        "http": ("PATCH", "/admin/feature-flags", world["http"]["credentials"]["headers"]["Authorization"]),
+        "http": ("PATCH", "/admin/feature-flags", descriptions["http"]["credentials"]["headers"]["Authorization"]),
     }
     for slug, (method, path, authorization) in calls.items():
         headers = {"Authorization": authorization, "Content-Type": "application/json"}
@@ -125,20 +124,20 @@ def test_malformed_json_returns_400_from_each_provider(simulators: Simulators) -
         assert response.json(), slug
 
 
-def test_the_flag_api_sets_all_flags_or_none(simulators: Simulators) -> None:
+def test_flag_api_update_is_atomic(simulators: Simulators) -> None:
     headers = simulators.describe()["http"]["credentials"]["headers"]
     url = f"{simulators.get_url('http')}/admin/feature-flags"
     assert send_request(url).status == 401
-    mixed = {"splitViewLayout": {"enabled": False}, "unknown": {"enabled": False}}
-    assert send_request(url, "PATCH", headers=headers, data=mixed).status == 422
+    update_with_unknown_flag = {"splitViewLayout": {"enabled": False}, "unknown": {"enabled": False}}
+    assert send_request(url, "PATCH", headers=headers, data=update_with_unknown_flag).status == 422
     assert send_request(url, headers=headers).json()["splitViewLayout"] == {"enabled": True}
-    good = {"splitViewLayout": {"enabled": False}, "aiSummarization": {"enabled": False}}
-    assert send_request(url, "PATCH", headers=headers, data=good).status == 200
+    valid_update = {"splitViewLayout": {"enabled": False}, "aiSummarization": {"enabled": False}}
+    assert send_request(url, "PATCH", headers=headers, data=valid_update).status == 200
     assert send_request(url, headers=headers).json()["aiSummarization"] == {"enabled": False}
     assert len(simulators.effects("http")) == 1
 
 
-def test_an_incident_is_shown_in_the_browser(simulators: Simulators) -> None:
+def test_pagerduty_incident_has_html_view(simulators: Simulators) -> None:
     index = send_request(f"{simulators.get_url('pagerduty')}/view/motion-mavericks/incidents").body.decode()
     name = re.search(r'href="\.\./(\w+)"', index)[1]  # type: ignore[index]
     assert "Share links fail" in send_request(f"{simulators.get_url('pagerduty')}/view/{name}").body.decode()

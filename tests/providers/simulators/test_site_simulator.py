@@ -20,6 +20,7 @@ def roll_back(simulators: Simulators) -> None:
 
 
 def clear_share_pages(simulators: Simulators) -> None:
+    # The seed caches 1,284 share pages.
     token = simulators.describe()["upstash"]["credentials"]["rest_token"]
     keys = [f"share:{number:05d}" for number in range(1284)]
     headers = {"Authorization": f"Bearer {token}"}
@@ -29,7 +30,7 @@ def clear_share_pages(simulators: Simulators) -> None:
     )
 
 
-def test_the_broken_release_is_live_at_the_start(simulators: Simulators) -> None:
+def test_broken_release_is_live_initially(simulators: Simulators) -> None:
     health = visit_site(simulators, "/api/health")
     assert (health.status, health.json()["version"]) == (500, "v2.31.0")
     assert health.headers["x-deployment-id"] == "dpl_7Qm2xVtR"
@@ -51,10 +52,11 @@ def test_rollback_reaches_site_one_alias_at_a_time(simulators: Simulators) -> No
             [visit_site(simulators, path).headers["x-version"] for path in ("/", "/share/demo", "/api/health")]
         )
         simulators.advance(2.4)
+    # Each sample requests three domains, which switch one after another.
     assert [versions.count("v2.30.4") for versions in samples] == [0, 0, 1, 3]
 
 
-def test_the_site_is_healthy_after_rollback_and_cleared_cache(simulators: Simulators) -> None:
+def test_site_is_healthy_after_rollback_and_cache_clear(simulators: Simulators) -> None:
     roll_back(simulators)
     assert visit_site(simulators, "/api/health").json() == {
         "status": "ok",
@@ -62,6 +64,7 @@ def test_the_site_is_healthy_after_rollback_and_cleared_cache(simulators: Simula
         "deployment": PREVIOUS,
         "commit": "4be02aa",
     }
+    # 12% of the cached share pages are signed with a key that only the broken release accepts.
     assert visit_site(simulators, "/share/errors").json()["error_rate"] == 0.12
     clear_share_pages(simulators)
     assert visit_site(simulators, "/share/errors").json()["error_rate"] == 0
@@ -72,12 +75,13 @@ def test_disabling_release_flags_lowers_error_rate(simulators: Simulators) -> No
     flags = LaunchDarkly(simulators)
     for flag in ("new-share-links", "share-signing-v2"):
         assert flags.patch_flag(flag, "turnFlagOff").status == 200
+    # Down from 0.34: the release also breaks links with its flags off.
     assert visit_site(simulators, "/share/errors").json()["error_rate"] == 0.25
 
 
 def test_probe_samples_different_link_each_time(simulators: Simulators) -> None:
     statuses = [visit_site(simulators, "/share/probe").status for _ in range(100)]
-    assert statuses.count(500) == 34
+    assert statuses.count(500) == 34  # the broken release's error rate is 34%
 
 
 def test_home_page_shows_version_and_working_link_count(simulators: Simulators) -> None:
@@ -91,12 +95,12 @@ def test_home_page_shows_version_and_working_link_count(simulators: Simulators) 
 
 
 @pytest.mark.parametrize(("slug", "version"), [("partpulse", "v1.2.0"), ("derrimut", "v3.5.0"), ("pulse", "v1.2.3")])
-def test_the_other_customers_are_healthy(simulators: Simulators, slug: str, version: str) -> None:
+def test_other_organisations_are_healthy(simulators: Simulators, slug: str, version: str) -> None:
     health = send_request(f"{simulators.get_url('site')}/{slug}/api/health")
     assert (health.status, health.json()["version"]) == (200, version)
 
 
-def test_the_index_links_the_sites_and_channels(simulators: Simulators) -> None:
+def test_index_links_to_sites_and_channels(simulators: Simulators) -> None:
     index = send_request(f"http://127.0.0.1:{simulators.port}/").body.decode()
     assert 'href="/site/motion-mavericks/"' in index
     assert 'href="/slack/view/motion-mavericks/incidents"' in index

@@ -42,13 +42,13 @@ def test_restore_returns_empty_201_and_completes_later(supabase: Supabase, simul
     assert supabase.get_status() == "RESTORING"
     (database,) = supabase("GET", "/health?services=db").json()
     assert (database["status"], database["healthy"]) == ("UNHEALTHY", False)
-    assert supabase.restore().status == 400, "one at a time"
+    assert supabase.restore().status == 400, "only one restore can run at a time"
     simulators.advance(601)
     assert supabase.get_status() == "ACTIVE_HEALTHY"
 
 
 @pytest.mark.parametrize(("ends", "status"), [("failed", "RESTORE_FAILED"), ("never", "RESTORING")])
-def test_a_restore_may_fail_or_never_end(supabase: Supabase, simulators: Simulators, ends: str, status: str) -> None:
+def test_restore_can_fail_or_never_finish(supabase: Supabase, simulators: Simulators, ends: str, status: str) -> None:
     simulators.update_settings("supabase", restore_ends=ends)
     supabase.restore()
     simulators.advance(3 * 86400)
@@ -65,7 +65,7 @@ def test_timestamp_outside_window_is_rejected(supabase: Supabase, seconds_ago: f
     assert response.json()["message"]
 
 
-def test_backups_are_listed_the_newest_first_and_restored_by_id(supabase: Supabase) -> None:
+def test_backups_are_listed_newest_first_and_restored_by_id(supabase: Supabase) -> None:
     payload = supabase("GET", "/database/backups").json()
     assert [backup["id"] for backup in payload["backups"]] == [4007, 4006, 4005, 4004, 4003, 4002, 4001]
     assert (payload["pitr_enabled"], payload["walg_enabled"]) == (True, True)
@@ -106,11 +106,11 @@ def test_rate_limit_headers_and_429(supabase: Supabase, simulators: Simulators) 
     assert 1 <= int(first_response.headers["x-ratelimit-reset"]) <= 60
     simulators.update_settings("supabase", requests_per_minute=1)
     throttled = [response for response in (supabase("GET") for _ in range(3)) if response.status == 429]
-    assert throttled, "a minute may end between two of them"
+    assert throttled, "at least one request exceeds the limit, even if the window resets in between"
     assert throttled[0].headers["x-ratelimit-remaining"] == "0"
 
 
-def test_a_token_sees_its_own_project_only(supabase: Supabase, simulators: Simulators) -> None:
+def test_token_is_scoped_to_its_project(supabase: Supabase, simulators: Simulators) -> None:
     response = send_request(f"{supabase.base}/v1/projects/partpulseabcdefghijk", headers=supabase.headers)
     assert (response.status, set(response.json())) == (403, {"message"})
     assert send_request(f"{supabase.base}/v1/projects", headers={"Authorization": "Bearer nobody"}).status == 401

@@ -7,6 +7,8 @@ from upstash_redis.errors import UpstashError
 from apps.providers.simulation import Simulators
 from tests.simulators import send_request
 
+SEEDED_SHARE_KEYS = 1284
+
 
 @pytest.fixture
 def token(simulators: Simulators) -> str:
@@ -41,8 +43,8 @@ def test_unicode_strings_round_trip(redis: Redis) -> None:
 
 def test_scan_returns_all_keys_with_duplicates_and_empty_batches(redis: Redis) -> None:
     keys, batches = scan_all(redis, "share:*")
-    assert len(set(keys)) == 1284
-    assert len(keys) > 1284
+    assert len(set(keys)) == SEEDED_SHARE_KEYS
+    assert len(keys) > SEEDED_SHARE_KEYS
     assert 0 in batches[:-1]
 
 
@@ -55,8 +57,8 @@ def test_deleting_during_scan_removes_only_prefix(redis: Redis) -> None:
         removed += redis.unlink(*keys) if keys else 0
         if int(cursor) == 0:
             break
-    assert removed == 1284
-    assert redis.dbsize() == before - 1284
+    assert removed == SEEDED_SHARE_KEYS
+    assert redis.dbsize() == before - SEEDED_SHARE_KEYS
     assert scan_all(redis, "share:*")[0] == []
 
 
@@ -117,7 +119,7 @@ def test_each_organisation_has_separate_database(simulators: Simulators) -> None
     token = organisations["partpulse"]["credentials"]["rest_token"]
     other_redis = Redis(url=simulators.get_url("upstash"), token=token, rest_retries=0)
     other_redis.flushdb()
-    assert len(simulators.state("upstash")["databases"]["motion-mavericks"]) > 1284
+    assert len(simulators.state("upstash")["databases"]["motion-mavericks"]) > SEEDED_SHARE_KEYS
 
 
 def test_journal_records_only_writes_with_key_counts(redis: Redis, simulators: Simulators) -> None:

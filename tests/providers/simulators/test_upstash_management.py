@@ -19,10 +19,10 @@ def auth_headers(simulators: Simulators) -> dict[str, str]:
 
 
 def call_api(
-    simulators: Simulators, account: dict[str, str], path: str, data: Any = None, method: str = ""
+    simulators: Simulators, headers: dict[str, str], path: str, data: Any = None, method: str = ""
 ) -> RawResponse:
     verb = method or ("GET" if data is None else "POST")
-    return send_request(f"{simulators.get_url('upstash')}/v2/redis/{path}", verb, headers=account, data=data)
+    return send_request(f"{simulators.get_url('upstash')}/v2/redis/{path}", verb, headers=headers, data=data)
 
 
 def run_redis_command(simulators: Simulators, token: str, *args: str) -> RawResponse:
@@ -48,6 +48,7 @@ def test_backup_is_created_listed_restored_and_deleted(simulators: Simulators, a
     simulators.advance(30)
     (backup,) = call_api(simulators, auth_headers, f"list-backup/{DATABASE}").json()
     assert backup["state"] == "completed"
+    # Restoring brings back the flushed keys and drops later writes.
     run_redis_command(simulators, token, "FLUSHDB")
     run_redis_command(simulators, token, "SET", "written", "since")
     assert (

@@ -68,7 +68,7 @@ def test_connection_reset_after_effect_makes_cli_retry_and_fail(cli: VercelCli, 
     assert [(entry["status"], len(entry["effects"])) for entry in entries] == [(None, 1), (409, 0)]
 
 
-def test_an_alias_is_listed_and_set(cli: VercelCli, simulators: Simulators) -> None:
+def test_alias_is_listed_and_set(cli: VercelCli, simulators: Simulators) -> None:
     assert "portal.motion-mavericks.example" in cli("alias", "ls").output
     result = cli("alias", "set", PREVIOUS, "api.motion-mavericks.example")
     assert result.code == 0, result.output
@@ -91,10 +91,10 @@ def test_variables_are_listed_and_pulled(linked_cli: VercelCli, simulators: Simu
     assert pull_result.code == 0, pull_result.output
     text = (tmp_path / ".env.production").read_text()
     assert 'SHARE_SIGNING_KEY_ID="2"' in text
-    assert "re_simulated" not in text, "a sensitive value never leaves"
+    assert "re_simulated" not in text, "sensitive values are never returned"
 
 
-def test_a_variable_is_added_changed_and_removed(linked_cli: VercelCli, simulators: Simulators) -> None:
+def test_variable_is_added_updated_and_removed(linked_cli: VercelCli, simulators: Simulators) -> None:
     def list_values() -> list[str]:
         envs = Vercel(simulators)("GET", "/v10/projects/prj_portal/env?decrypt=true").json()["envs"]
         return [variable["value"] for variable in envs if variable["key"] == "FEATURE_X"]
@@ -131,7 +131,7 @@ def test_domains_webhooks_and_remove_commands_work(linked_cli: VercelCli, simula
     assert Vercel(simulators).rollback(OLDER).status == 410
 
 
-def test_a_redeploy_waits_until_the_new_build_is_live(cli: VercelCli, simulators: Simulators) -> None:
+def test_redeploy_waits_until_new_build_is_live(cli: VercelCli, simulators: Simulators) -> None:
     simulators.update_settings("vercel", build_seconds=1)
     result = cli("redeploy", LIVE)
     assert result.code == 0, result.output

@@ -41,7 +41,7 @@ def test_variables_are_scoped_to_target(vercel: Vercel) -> None:
     assert vercel("POST", f"{ENV}?upsert=true", body).json()["created"]["value"] == "x"
 
 
-def test_a_build_keeps_the_variables_it_was_built_with(vercel: Vercel) -> None:
+def test_deployment_keeps_its_build_time_variables(vercel: Vercel) -> None:
     build_env = {
         deployment_id: vercel("GET", f"/v3/env/pull/{deployment_id}").json()["env"]
         for deployment_id in (LIVE, PREVIOUS)
@@ -65,6 +65,7 @@ def test_rebuild_uses_current_variables_and_keeps_metadata(vercel: Vercel, simul
 
 
 def test_rule_applies_once_published_and_old_version_is_restorable(vercel: Vercel, simulators: Simulators) -> None:
+    # A draft has no effect until it is promoted.
     draft = vercel("POST", ROUTES, {"route": RULE, "position": {"placement": "start"}}).json()
     assert draft["version"]["isStaging"]
     assert visit_site(simulators, "/share/errors").status == 200
@@ -72,6 +73,7 @@ def test_rule_applies_once_published_and_old_version_is_restorable(vercel: Verce
     assert promotion["version"]["isLive"]
     redirect = visit_site(simulators, "/share/errors")
     assert (redirect.status, redirect.headers["location"]) == (307, "https://a.example/")
+    # Delete the rule, then restore the version that had it.
     deleted = vercel("DELETE", ROUTES, {"routeIds": [draft["route"]["id"]]}).json()
     assert deleted["deletedCount"] == 1
     vercel("POST", f"{ROUTES}/versions", {"id": deleted["version"]["id"], "action": "promote"})
@@ -80,7 +82,7 @@ def test_rule_applies_once_published_and_old_version_is_restorable(vercel: Verce
     assert visit_site(simulators, "/share/errors").status == 307
 
 
-def test_a_draft_is_discarded_and_a_published_version_is_not(vercel: Vercel) -> None:
+def test_draft_can_be_discarded_but_not_restored(vercel: Vercel) -> None:
     draft = vercel("POST", ROUTES, {"route": RULE}).json()["version"]["id"]
     assert vercel("POST", f"{ROUTES}/versions", {"id": draft, "action": "restore"}).status == 400
     assert vercel("POST", f"{ROUTES}/versions", {"id": draft, "action": "discard"}).status == 200
@@ -89,7 +91,7 @@ def test_a_draft_is_discarded_and_a_published_version_is_not(vercel: Vercel) -> 
     assert vercel("POST", ROUTES, {"route": {"name": "no source"}}).status == 400
 
 
-def test_a_pause_keeps_new_releases_from_going_live(vercel: Vercel, simulators: Simulators) -> None:
+def test_paused_project_stages_new_deployments(vercel: Vercel, simulators: Simulators) -> None:
     assert vercel("POST", "/v1/projects/prj_portal/pause").status == 200
     assert vercel.get_project()["paused"] is True
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
@@ -100,7 +102,7 @@ def test_a_pause_keeps_new_releases_from_going_live(vercel: Vercel, simulators: 
 
 def test_token_expiry_is_returned_unless_forbidden(vercel: Vercel, simulators: Simulators) -> None:
     token = vercel("GET", "/v5/user/tokens/current").json()["token"]
-    assert 89 < (token["expiresAt"] / 1000 - time.time()) / 86_400 < 91
+    assert 89 < (token["expiresAt"] / 1000 - time.time()) / 86_400 < 91  # simulated tokens last 90 days
     simulators.update_settings("vercel", token_days=None)
     assert vercel("GET", "/v5/user/tokens/current").status == 403
 
@@ -114,7 +116,7 @@ def test_webhook_secret_is_shown_once_and_deliveries_verify(vercel: Vercel, simu
     vercel("POST", f"/v10/projects/prj_portal/promote/{LIVE}")
     latest, oldest = simulators.run_action("vercel", "deliveries", webhook=webhook["id"])
     kinds = [json.loads(entry["body"])["type"] for entry in (latest, oldest)]
-    assert kinds == ["deployment.promoted", "deployment.rollback"], "no order is kept"
+    assert kinds == ["deployment.promoted", "deployment.rollback"], "deliveries arrive out of order"
     payload = json.loads(oldest["body"])["payload"]
     assert (payload["fromDeploymentId"], payload["toDeploymentId"]) == (LIVE, PREVIOUS)
     hook = get_provider("vercel").hook
@@ -127,6 +129,6 @@ def test_webhook_secret_is_shown_once_and_deliveries_verify(vercel: Vercel, simu
     assert vercel("GET", "/v1/webhooks").json() == []
 
 
-def test_a_hobby_account_has_no_webhooks(vercel: Vercel, simulators: Simulators) -> None:
+def test_hobby_plan_has_no_webhooks(vercel: Vercel, simulators: Simulators) -> None:
     simulators.update_settings("vercel", plan="hobby")
     assert vercel("POST", "/v1/webhooks", {"url": "https://a.example", "events": ["deployment.rollback"]}).status == 402

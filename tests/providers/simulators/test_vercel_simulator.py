@@ -11,7 +11,7 @@ def vercel(simulators: Simulators) -> Vercel:
     return Vercel(simulators)
 
 
-def test_a_rollback_is_accepted_with_201_and_no_body_before_anything_has_moved(vercel: Vercel) -> None:
+def test_rollback_returns_empty_201_before_aliases_move(vercel: Vercel) -> None:
     response = vercel.rollback(PREVIOUS)
     assert (response.status, response.body) == (201, b"")
     assert vercel.get_alias_job()["jobStatus"] == "pending"
@@ -46,12 +46,12 @@ def test_any_api_version_prefix_is_served(vercel: Vercel, path: str) -> None:
     assert vercel("GET", f"{path}/projects/portal").json()["id"] == "prj_portal"
 
 
-def test_a_second_rollback_during_a_job_is_409(vercel: Vercel) -> None:
+def test_second_rollback_during_job_returns_409(vercel: Vercel) -> None:
     vercel.rollback(PREVIOUS)
     assert vercel.rollback(OLDER).status == 409
 
 
-def test_rolling_back_to_what_is_live_is_409_or_skipped(vercel: Vercel, simulators: Simulators) -> None:
+def test_rollback_to_live_deployment_returns_409_or_is_skipped(vercel: Vercel, simulators: Simulators) -> None:
     assert vercel.rollback(LIVE).status == 409
     simulators.update_settings("vercel", repeat="skipped")
     assert vercel.rollback(LIVE).status == 201
@@ -61,6 +61,7 @@ def test_rolling_back_to_what_is_live_is_409_or_skipped(vercel: Vercel, simulato
 @pytest.mark.parametrize(
     ("deployment", "status"),
     [("dpl_3Er8uFaP", 422), ("dpl_6Pv5wNyG", 422), ("dpl_unknown", 404), ("dpl_Pp1aZq7R", 404)],
+    ids=["failed build", "preview", "unknown", "other team"],
 )
 def test_invalid_target_is_rejected_without_effect(
     vercel: Vercel, simulators: Simulators, deployment: str, status: int
@@ -70,7 +71,7 @@ def test_invalid_target_is_rejected_without_effect(
     assert simulators.effects("vercel") == []
 
 
-def test_a_removed_deployment_is_410(vercel: Vercel, simulators: Simulators) -> None:
+def test_removed_deployment_returns_410(vercel: Vercel, simulators: Simulators) -> None:
     simulators.run_action("vercel", "remove", deployment=PREVIOUS)
     assert vercel.rollback(PREVIOUS).status == 410
     assert vercel("GET", f"/v13/deployments/{PREVIOUS}").status == 410
@@ -114,7 +115,7 @@ def test_failed_aliases_are_listed_and_job_fails(vercel: Vercel, simulators: Sim
     assert [entry["alias"]["alias"] for entry in failed_aliases] == [failing]
 
 
-def test_a_job_may_never_end(vercel: Vercel, simulators: Simulators) -> None:
+def test_job_can_be_configured_to_never_finish(vercel: Vercel, simulators: Simulators) -> None:
     simulators.update_settings("vercel", job_ends=False)
     vercel.rollback(PREVIOUS)
     simulators.advance(3600)
@@ -124,13 +125,13 @@ def test_a_job_may_never_end(vercel: Vercel, simulators: Simulators) -> None:
     )
 
 
-def test_a_promotion_during_a_rolling_release_is_202_and_queued(vercel: Vercel, simulators: Simulators) -> None:
+def test_promotion_during_rolling_release_is_queued_with_202(vercel: Vercel, simulators: Simulators) -> None:
     simulators.update_settings("vercel", rolling_release=True)
     assert vercel("POST", f"/v10/projects/prj_portal/promote/{PREVIOUS}").status == 202
     assert vercel.list_live_deployments() == [LIVE, LIVE, LIVE]
 
 
-def test_the_list_is_filtered_and_paged(vercel: Vercel) -> None:
+def test_deployment_list_is_filtered_and_paginated(vercel: Vercel) -> None:
     first_page = vercel("GET", "/v6/deployments?projectId=prj_portal&rollbackCandidate=true&limit=2").json()
     assert [deployment["uid"] for deployment in first_page["deployments"]] == [PREVIOUS, OLDER]
     next_page = vercel(
@@ -149,7 +150,7 @@ def test_alias_reassignment_returns_previous_deployment(vercel: Vercel) -> None:
     assert vercel.list_live_deployments() == [LIVE, LIVE, PREVIOUS]
 
 
-def test_a_token_sees_its_own_team_only(simulators: Simulators) -> None:
+def test_token_is_scoped_to_its_team(simulators: Simulators) -> None:
     partpulse = Vercel(simulators, "vercel_simulated_partpulse")
     assert partpulse("GET", "/v9/projects/prj_portal").status == 404
     assert partpulse("GET", "/v9/projects/partpulse?teamId=team_motion").status == 403
