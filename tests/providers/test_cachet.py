@@ -21,6 +21,7 @@ from tests.providers.raw import respond_by_route, respond_in_sequence, respond_w
 
 CACHET, STATUSPAGE = registry.get_provider("cachet"), registry.get_provider("statuspage")
 CREATE = ActionCall("create", {"name": "Share links fail", "body": "We are looking into it."})
+# "Digests are late" is the simulator's seeded open incident (ID 1).
 UPDATE = ActionCall("update", {"incident": "Digests are late", "body": "Found.", "status": "monitoring"})
 RESOLVE = ActionCall("resolve", {"incident": "Digests are late", "body": "All is well."})
 COMPONENT = ActionCall("component_status", {"component": "Share links", "status": "partial_outage"})
@@ -49,6 +50,7 @@ def test_created_incident_is_public_and_has_hidden_marker(
     outcome = CACHET.apply(access, replace(CREATE, parameters={**CREATE.parameters, **overrides}), attempt_context)
     assert (outcome.kind, outcome.evidence) == (OutcomeKind.SUCCEEDED, {"id": "2"})
     created_incident = get_page_state(simulators)["incidents"]["2"]
+    # Cachet's numeric codes: incident status 2 is "identified"; component status 4 is major outage, 2 is degraded.
     assert (created_incident["status"], created_incident["visible"], created_incident["components"]) == (
         2,
         True,
@@ -76,7 +78,7 @@ def test_same_text_from_two_steps_creates_two_updates(
     assert CACHET.observe(access, UPDATE, second_attempt).seen is ObservedState.OTHER
     assert CACHET.apply(access, UPDATE, second_attempt).kind is OutcomeKind.SUCCEEDED
     updates = get_page_state(simulators)["incidents"]["1"]["updates"]
-    assert [update["status"] for update in updates] == [3, 3]
+    assert [update["status"] for update in updates] == [3, 3]  # 3 is Cachet's "Watching"
     assert updates[0]["message"] == f"Found.{HIDDEN_MARKER}"
 
 
@@ -87,7 +89,7 @@ def test_update_without_status_keeps_current_status(
     CACHET.apply(
         access, ActionCall("update", {"incident": "1", "body": "Still."}), replace(attempt_context, marker="m2")
     )
-    assert get_page_state(simulators)["incidents"]["1"]["status"] == 3
+    assert get_page_state(simulators)["incidents"]["1"]["status"] == 3  # still "Watching"
 
 
 def test_resolve_is_observed_and_verified(
@@ -100,7 +102,7 @@ def test_resolve_is_observed_and_verified(
         "“Digests are late” is investigating.",
     )
     assert CACHET.apply(access, RESOLVE, attempt_context).kind is OutcomeKind.SUCCEEDED
-    assert get_page_state(simulators)["incidents"]["1"]["status"] == 4
+    assert get_page_state(simulators)["incidents"]["1"]["status"] == 4  # "Fixed"
     assert CACHET.verify(access, RESOLVE, attempt_context).proof is VerificationStatus.SATISFIED
 
 
@@ -137,7 +139,7 @@ def test_unknown_or_ambiguous_target_is_rejected(
     assert (unknown_component.kind, "“Cellar”" in unknown_component.message) == (OutcomeKind.REJECTED, True)
     CACHET.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), attempt_context)
     duplicate_name = CACHET.apply(access, UPDATE, attempt_context)
-    assert "Give the incident's id instead" in duplicate_name.message
+    assert "Use the incident ID instead" in duplicate_name.message
     assert len(simulators.effects("cachet")) == 1
 
 
@@ -217,10 +219,10 @@ def test_preflight_validates_token_although_reads_are_public(
     simulators.update_settings("cachet", abilities=abilities, subscribers=has_subscribers)
     findings = {finding.code: finding for finding in CACHET.check(access)}
     assert findings["sign-in"].level == level
-    assert findings["components"].message == "It has 3 components: App, API, Share links."
+    assert findings["components"].message == "Components (3): App, API, Share links."
 
 
-def test_a_wrong_token_is_an_error(connect: Connect) -> None:
+def test_preflight_fails_for_invalid_token(connect: Connect) -> None:
     findings = CACHET.check(connect("cachet", credentials={"token": "1|nobody-knows-it"}))
     assert [(finding.level, finding.code) for finding in findings] == [("ok", "version"), ("error", "sign-in")]
 
@@ -229,16 +231,16 @@ def test_preflight_fails_for_non_cachet_url(serve: Serve) -> None:
     server = serve(respond_with(200, {"hello": "world"}))
     findings = CACHET.check(ConnectionConfig(server.url, {}, {"token": "1|0123456789"}))
     assert [(finding.level, finding.code) for finding in findings] == [("error", "sign-in")]
-    assert "not an answer of Cachet's API" in findings[0].message
+    assert "not a valid Cachet API response" in findings[0].message
 
 
 @pytest.mark.parametrize(
     ("overrides", "problem"),
     [
-        ({"components": {"API": "broken"}}, "“API” cannot be “broken”"),
+        ({"components": {"API": "broken"}}, "Invalid state “broken” for “API”"),
         ({"components": "API"}, "“components” must map names to states."),
-        ({"name": "x" * 256}, "“name” is longer than 255 characters."),
-        ({"impact": "major"}, "Open an incident on the status page has no parameter “impact”."),
+        ({"name": "x" * 256}, "“name” must be at most 255 characters."),
+        ({"impact": "major"}, "Create a status page incident: unknown parameter “impact”."),
     ],
 )
 def test_invalid_parameters_fail_validation(overrides: dict[str, Any], problem: str) -> None:

@@ -14,7 +14,7 @@ USERS = ActionCall("users", {})
 
 def test_users_check_requests_only_the_count(connect: Connect, log: list[str]) -> None:
     result = CLERK.examine(connect("clerk"), USERS)
-    assert (result.holds, result.value, result.message) == (True, 40.0, "Clerk answers with 40 users.")
+    assert (result.holds, result.value, result.message) == (True, 40.0, "Clerk reports 40 users.")
     assert [line for line in log if line.startswith("→")] == ["→ GET /clerk/v1/users/count"]
 
 
@@ -22,7 +22,7 @@ def test_users_check_requests_only_the_count(connect: Connect, log: list[str]) -
 def test_users_check_fails_below_minimum(minimum: int, holds: bool, connect: Connect) -> None:
     result = CLERK.examine(connect("clerk"), ActionCall("users", {"at_least": minimum}))
     assert (result.holds, result.value) == (holds, 40.0)
-    assert f"wanted at least {minimum}" in result.message
+    assert f"expected at least {minimum}" in result.message
 
 
 @pytest.mark.parametrize(("keys", "holds"), [(2, True), (0, False)])
@@ -42,21 +42,21 @@ def test_malformed_count_gives_unknown_result(body: object, serve: Serve) -> Non
 
 def test_clerk_error_message_is_quoted(connect: Connect) -> None:
     result = CLERK.examine(connect("clerk", credentials={"secret_key": "sk_live_nobody"}), USERS)
-    assert "It says: “The provided Clerk Secret Key is invalid." in result.message
+    assert "Response: “The provided Clerk Secret Key is invalid." in result.message
 
 
 def test_key_of_other_instance_fails_check(connect: Connect, log: list[str]) -> None:
     access = connect("clerk", settings={"instance": "development"})
     result = CLERK.examine(access, USERS)
     assert (result.holds, log) == (False, [])
-    assert "one of Clerk's production instance" in result.message
+    assert "This key is for the production Clerk instance" in result.message
     assert ("error", "instance") in [(finding.level, finding.code) for finding in CLERK.check(access)]
 
 
 def test_preflight_warns_that_key_has_full_access(connect: Connect) -> None:
     findings = {finding.code: finding for finding in CLERK.check(connect("clerk"))}
-    assert findings["sign-in"].message == "Signed in; the instance has 40 users."
-    assert findings["limits"].message == "Clerk takes 1000 requests in 10 seconds for this instance."
+    assert findings["sign-in"].message == "Authenticated. The instance has 40 users."
+    assert findings["limits"].message == "Rate limit for this instance: 1000 requests per 10 seconds."
     assert findings["rights"].level == "warning"
 
 

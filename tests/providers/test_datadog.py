@@ -52,6 +52,7 @@ def test_error_rate_and_p95_recover_after_rollback(
     simulators: Simulators,
     attempt_context: AttemptContext,
 ) -> None:
+    # The simulated site starts on a bad release with a 12% error rate.
     result = run_check(datadog, access, "error_rate")
     assert (result.holds, round(result.value or 0)) == (False, 12)
     assert (result.samples or 0) > 500
@@ -86,6 +87,7 @@ def test_stale_metrics_give_unknown_result(datadog: Provider, access: Connection
 def test_custom_metric_uses_requested_aggregation(
     datadog: Provider, access: ConnectionConfig, aggregation: str | None, expected: float
 ) -> None:
+    # The simulated site receives at least 240 requests per minute, and the window is 5 minutes.
     parameters = {"query": QUERY, "over": aggregation} if aggregation else {"query": QUERY}
     result = run_check(datadog, access, "value", **parameters)
     assert expected <= (result.value or 0) <= expected * 1.2
@@ -114,14 +116,14 @@ class SeriesResponder:
 
 
 UNUSABLE_SERIES = {
-    "null alone": SeriesResponder((1, None), (2, None)),
+    "only nulls": SeriesResponder((1, None), (2, None)),
     "NaN": SeriesResponder((1, "NaN")),
     "no points": SeriesResponder(),
     "no series": SeriesResponder(series=0),
     "only outside of the window": SeriesResponder((-1, 3), (0, 3), (6, 3)),
     "two series": SeriesResponder((1, 3), series=2),
     "points longer than the window": SeriesResponder((10, 3)),
-    "an error with 200": SeriesResponder((1, 3), errors="Rate limit of queries reached"),
+    "error in a 200 response": SeriesResponder((1, 3), errors="Rate limit of queries reached"),
 }
 
 
@@ -163,7 +165,7 @@ def test_error_in_200_response_is_reported(datadog: Provider, access: Connection
 def test_query_parse_error_is_quoted(datadog: Provider, access: ConnectionConfig) -> None:
     result = run_check(datadog, access, "value", query="avg:{")
     assert result.holds is None
-    assert "Datadog answered 400" in result.message
+    assert "Datadog returned 400" in result.message
     assert "Error parsing query" in result.message
 
 
@@ -203,7 +205,7 @@ def test_event_search_follows_pagination(datadog: Provider, attempt_context: Att
         datadog.observe(ConnectionConfig(repeating_server.url, {}, CREDENTIALS), call, attempt_context).seen
         is ObservedState.OTHER
     )
-    assert len(repeating_server.requests) == 2, "a page that brings nothing new is the last one"
+    assert len(repeating_server.requests) == 2, "pagination stops at a page with no new events"
 
 
 def test_events_with_other_tags_are_ignored(datadog: Provider, serve: Serve, attempt_context: AttemptContext) -> None:

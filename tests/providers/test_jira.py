@@ -71,6 +71,7 @@ def test_created_object_is_found_after_lost_response(
     simulators.inject_fault("reset_after", slug="jira")
     assert jira.apply(access, call, attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert jira.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
+    # Links are identified by URL; issues and comments by the attempt's marker.
     other_marker_state = jira.observe(access, call, replace(attempt_context, marker="other")).seen
     assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
@@ -93,7 +94,9 @@ def test_issue_is_created_with_all_fields(
     )
     issue = get_issue(simulators, 13)
     assert (outcome.external_url, outcome.evidence["issue"]) == (f"{access.base_url}/browse/MOT-13", "MOT-13")
+    # Simulator IDs: priority "1" is the highest, and status "2" is In Progress.
     assert (issue["priority"], issue["status"], issue["labels"]) == ("1", "2", ["share-links"])
+    # Cloud uses account IDs and ADF documents; Data Center uses usernames and wiki markup.
     assert issue["assignee"] == ("557058:2" if access.settings["email"] else "lead")
     assert isinstance(issue["description"], dict if access.settings["email"] else str)
 
@@ -104,7 +107,7 @@ def test_status_is_matched_in_localised_workflow(
     simulators.update_settings("jira", language="de", asks_resolution=True)
     apply_successfully(jira, access, set_status_call("Done"), attempt_context)
     assert jira.observe(access, set_status_call("fertig")).identity == {"status": "Fertig"}
-    assert get_issue(simulators, 12)["resolution"] == "2", "done, and not dropped"
+    assert get_issue(simulators, 12)["resolution"] == "2", "expected the “Done” resolution"
     assert jira.examine(access, ActionCall("issue_status", set_status_call("Closed").parameters)).holds is True
     observation = jira.observe(access, set_status_call("Shipped"))
     assert (observation.seen, "Zu erledigen, In Arbeit" in observation.summary) == (ObservedState.UNREADABLE, True)
@@ -129,10 +132,10 @@ def test_missing_required_field_is_reported_before_any_mutation(
 def test_preflight_reports_wrong_edition_and_missing_permissions(
     jira: Provider, connect: Connect, simulators: Simulators
 ) -> None:
-    wrong_access = connect("jira", settings={"email": "somebody@else.example"})
+    wrong_access = connect("jira", settings={"email": "someone@else.example"})
     (finding,) = jira.check(wrong_access)
-    assert (finding.level, "leave the e-mail address empty" in finding.message) == ("error", True)
-    with pytest.raises(NotSentError, match="e-mail address"):
+    assert (finding.level, "leave the email address blank" in finding.message) == ("error", True)
+    with pytest.raises(NotSentError, match="email address"):
         normalise_config(ConnectionConfig("https://acme.atlassian.net", {"project": "PP"}, {"token": "a-token"}))
     simulators.update_settings("jira", rights="read")
     assert get_finding_levels(jira.check(connect("jira")), "rights") == {"warning"}

@@ -84,7 +84,7 @@ def test_workload_accepts_kubectl_name_formats(workload: str, expected: str) -> 
 
 @pytest.mark.parametrize("workload", ["", "pod/web", "deployment/", "deployment/../../secrets", "Web_1"])
 def test_invalid_workload_name_is_rejected(workload: str) -> None:
-    with pytest.raises(ProviderError, match=r"cannot be|is no workload"):
+    with pytest.raises(ProviderError, match=r"is not valid as|Unsupported workload kind"):
         workloads.get_workload_ref(
             ConnectionConfig("https://example.com", {"namespace": "shop", "workload": workload}, {})
         )
@@ -109,6 +109,7 @@ def test_manifest_yaml_is_parsed_like_helm() -> None:
     (manifest,) = manifests.parse_objects(
         "---\n---\nkind: X\nmode: 0644\nday: 2026-12-24\ntime: 12:30\nyes: [on, 'on']\n"
     )
+    # YAML 1.1 rules: 0644 is octal and yes/on are booleans, but dates and times stay strings.
     assert manifest == {"kind": "X", "mode": 420, "day": "2026-12-24", "time": "12:30", True: [True, "on"]}
 
 
@@ -146,10 +147,12 @@ def test_pod_service_account_is_not_shared_between_organisations(
     monkeypatch.setattr(client, "SERVICE_ACCOUNT_DIR", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     common_args = {"by": SYSTEM, "provider": "kubernetes", "settings": {"namespace": "shop", "workload": "web"}}
+    # With a single organisation, a connection without credentials is allowed.
     team = OrganisationFactory()
     connection = lifecycle.connect(team, name="Ours", **common_args)
+    # Once a second organisation exists, every way to use the pod's service account is rejected.
     other_team = OrganisationFactory()
-    error_message = "Several organisations use this portal"
+    error_message = "service account cannot be used when the installation has multiple organisations"
     with pytest.raises(InvalidInputError, match=error_message):
         lifecycle.connect(other_team, name="Theirs", **common_args)
     with pytest.raises(InvalidInputError, match=error_message):

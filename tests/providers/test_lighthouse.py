@@ -12,7 +12,7 @@ from tests.providers.raw import Responder, respond_by_route, respond_with
 from tests.simulators import send_request as http_ask
 
 LIGHTHOUSE = registry.get_provider("lighthouse")
-GOOD_COMMIT, BROKEN_COMMIT = "4be02aa", "9c41e7d"  # previous and current release
+GOOD_COMMIT, BROKEN_COMMIT = "4be02aa", "9c41e7d"  # previous release (scores 94) and current release (scores 61)
 PAGE = "https://portal.motion-mavericks.example/"
 PROJECT = "5f4c1a2e-0000-4000-8000-000000000009"
 BUILD, PREVIOUS_BUILD = "7a9d3b60-0001-4000-8000-000000000002", "7a9d3b60-0001-4000-8000-000000000001"
@@ -37,7 +37,7 @@ def add_build(simulators: Simulators, commit: str = GOOD_COMMIT, **params: Any) 
 def test_score_is_median_of_worst_page(access: ConnectionConfig) -> None:
     result = run_check(access, "score", above=90)
     assert (result.holds, result.value, result.samples) == (False, 61.0, 2)
-    assert result.readings[-1] == ("done", f"Of the build {BROKEN_COMMIT}, the worst of 2 pages.")
+    assert result.readings[-1] == ("done", f"Build {BROKEN_COMMIT} (worst of 2 pages).")
     assert result.as_of is not None
 
 
@@ -48,7 +48,7 @@ def test_score_returns_to_baseline_after_rollback_is_measured(access: Connection
     assert (with_baseline.holds, with_baseline.value) == (True, pytest.approx(0))
     without_baseline = run_check(access, "change", above=-3)
     assert (without_baseline.holds, without_baseline.value) == (True, pytest.approx(33)), (
-        "the build before is the broken release"
+        "the default baseline is the previous build, which is the broken release"
     )
 
 
@@ -56,15 +56,15 @@ def test_score_can_be_limited_to_one_page(access: ConnectionConfig, simulators: 
     add_build(simulators, scores={"performance": 0.9})
     assert run_check(access, "score").value == pytest.approx(90)
     single_page = run_check(access, "score", url=PAGE)
-    assert (single_page.samples, single_page.readings[-1][1]) == (1, f"Of the build {GOOD_COMMIT}, 1 page.")
+    assert (single_page.samples, single_page.readings[-1][1]) == (1, f"Build {GOOD_COMMIT} (1 page).")
     missing_page = run_check(access, "score", url="https://elsewhere.example/")
-    assert (missing_page.holds, "has no score in performance" in missing_page.message) == (None, True)
+    assert (missing_page.holds, "has no performance score" in missing_page.message) == (None, True)
 
 
 def test_window_without_build_gives_unknown_result(access: ConnectionConfig) -> None:
     result = run_check(access, "score", window_minutes=5)
     assert (result.holds, result.value) == (None, None)
-    assert f"no build of main in the last 5 min; the newest, {BROKEN_COMMIT}, is of" in result.message
+    assert f"build of main in the last 5 min. The latest build, {BROKEN_COMMIT}, ran at" in result.message
 
 
 def test_builds_of_other_branches_are_ignored(access: ConnectionConfig, simulators: Simulators) -> None:
@@ -88,7 +88,7 @@ def test_averages_are_used_on_old_servers(access: ConnectionConfig, simulators: 
 
 def test_unmeasured_baseline_commit_is_reported(access: ConnectionConfig) -> None:
     result = run_check(access, "change", baseline="abcdef0")
-    assert (result.holds, "no whole build of the commit abcdef0" in result.message) == (None, True)
+    assert (result.holds, "build found for commit abcdef0" in result.message) == (None, True)
 
 
 def test_full_commit_hash_is_queried_directly(access: ConnectionConfig, log: list[str]) -> None:
@@ -97,16 +97,16 @@ def test_full_commit_hash_is_queried_directly(access: ConnectionConfig, log: lis
     assert any(f"hash={commit}" in line for line in log)
 
 
-def test_a_branch_without_builds_is_named(connect: Connect) -> None:
+def test_branch_without_builds_is_reported(connect: Connect) -> None:
     access = connect("lighthouse", settings={"branch": "release"})
-    assert "no whole build of the branch release" in run_check(access, "score").message
+    assert "No completed Lighthouse CI build found for branch release" in run_check(access, "score").message
     assert [(finding.level, finding.code) for finding in LIGHTHOUSE.check(access)] == [
         ("ok", "sign-in"),
         ("warning", "builds"),
     ]
 
 
-def test_a_password_is_sent_and_a_wrong_one_is_an_error(connect: Connect, simulators: Simulators) -> None:
+def test_protected_server_requires_correct_password(connect: Connect, simulators: Simulators) -> None:
     simulators.update_settings("lighthouse", password="open sesame")
     assert run_check(connect("lighthouse"), "score").holds is None
     assert run_check(connect("lighthouse", credentials={"password": "open sesame"}), "score").value == 61.0
@@ -114,11 +114,11 @@ def test_a_password_is_sent_and_a_wrong_one_is_an_error(connect: Connect, simula
     assert [(finding.level, finding.code) for finding in LIGHTHOUSE.check(wrong_access)] == [("error", "sign-in")]
 
 
-def test_a_project_may_be_given_by_its_id(connect: Connect) -> None:
+def test_project_is_found_by_id_and_unknown_project_is_reported(connect: Connect) -> None:
     by_id = connect("lighthouse", settings={"project": "5f4c1a2e-0000-4000-8000-000000000001"})
     assert run_check(by_id, "score").value == 61.0
     unknown_project = connect("lighthouse", settings={"project": "nobody"})
-    assert "knows no project “nobody”" in run_check(unknown_project, "score").message
+    assert "project “nobody” not found" in run_check(unknown_project, "score").message
 
 
 def build_payload(build_id: str, commit: str, run_at: str) -> dict[str, Any]:
@@ -171,12 +171,12 @@ def test_builds_without_a_page_in_common_cannot_be_compared(serve: Serve) -> Non
     )
     access = ConnectionConfig(serve(respond_by_route(routes)).url, {"project": PROJECT}, {})
     result = run_check(access, "change", baseline="bbbbbbb")
-    assert (result.holds, "no page in common" in result.message) == (None, True)
+    assert (result.holds, "no pages in common" in result.message) == (None, True)
 
 
 def test_first_build_has_no_baseline(serve: Serve) -> None:
     access = ConnectionConfig(serve(respond_by_route(build_routes([statistic(0.5)]))).url, {"project": PROJECT}, {})
-    assert "Name a commit." in run_check(access, "change").message
+    assert "Specify a baseline commit." in run_check(access, "change").message
 
 
 @pytest.mark.parametrize("run_at", ["yesterday", "2026-01-01T00:00:00"])
@@ -189,5 +189,5 @@ def test_build_with_invalid_timestamp_gives_unknown_result(run_at: str, serve: S
 
 def test_preflight_reports_server_project_and_latest_build(access: ConnectionConfig) -> None:
     server_finding, build_finding = LIGHTHOUSE.check(access)
-    assert server_finding.message == "Lighthouse CI 0.15.1 answers; the project portal is there."
-    assert build_finding.message.startswith("The newest build of the branch main was run at 20")
+    assert server_finding.message == "Connected to Lighthouse CI 0.15.1. Found project portal."
+    assert build_finding.message.startswith("The latest build of branch main ran at 20")

@@ -77,7 +77,7 @@ def serve_graphql(serve: Serve, mutation: Any, **queries: Any) -> Any:
 
 def graphql_error(status: int, kind: str, **extensions: Any) -> Any:
     """Return a responder that sends one GraphQL error of this type."""
-    error = {"message": "Said", "extensions": {"type": kind, **extensions}}
+    error = {"message": "Request failed", "extensions": {"type": kind, **extensions}}
     return respond_with(status, {"errors": [error], "data": None})
 
 
@@ -111,6 +111,7 @@ def test_retried_attempt_creates_no_duplicate(
     assert "already" in outcome.message
     assert len(simulators.effects("linear")) == 1
     assert linear.verify(access, call, second_attempt).proof is VerificationStatus.SATISFIED
+    # Links are identified by URL; issues and comments by an ID derived from the idempotency key.
     assert linear.observe(access, call, replace(attempt_context, idempotency_key="other")).seen is (
         ObservedState.DESIRED if call is LINK else ObservedState.OTHER
     )
@@ -135,11 +136,11 @@ def test_issue_is_created_with_all_fields(
     assignee_email = "technical-lead@motion-mavericks.example"
     call = ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email})
     outcome = apply_successfully(linear, access, call, attempt_context)
-    assert (outcome.evidence["identifier"], outcome.external_url[-14:]) == ("MOT-13", "s/issue/MOT-13")
+    assert (outcome.evidence["identifier"], outcome.external_url.endswith("/issue/MOT-13")) == ("MOT-13", True)
     (created_issue,) = (issue for issue in get_workspace_state(simulators)["issues"].values() if issue["number"] == 13)
     assert (created_issue["id"], created_issue["priority"], created_issue["description"]) == (
         derive_entity_id(attempt_context),
-        1,
+        1,  # urgent
         "**Since** v2.31.0",
     )
     assert get_workspace_state(simulators)["states"][created_issue["state"]]["name"] == "In Progress"
@@ -166,15 +167,15 @@ def test_inverse_restores_previous_status(
     inverse = linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE))
     assert inverse == ActionCall("set_status", {"issue": "MOT-12", "status": "Todo"})
     apply_successfully(linear, access, SET_DONE, attempt_context)
-    assert linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE)) is None, "it was done before"
+    assert linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE)) is None, (
+        "no undo is needed if the status is already set"
+    )
     apply_successfully(linear, access, inverse, attempt_context)
     assert linear.observe(access, SET_DONE).identity == {"status": "Todo"}
     assert linear.inverse_of(CREATE, linear.observe(access, CREATE)) is None
 
 
-def test_a_status_changed_by_others_is_drift(
-    linear: Provider, access: ConnectionConfig, simulators: Simulators
-) -> None:
+def test_external_status_change_is_drift(linear: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
     planned = linear.observe(access, SET_DONE)
     simulators.run_action("linear", "move", identifier="MOT-12", status="Canceled")
     assert linear.observe(access, SET_DONE).identity != planned.identity
@@ -270,10 +271,13 @@ def test_user_facing_error_message_is_shown(
     assert "scope: `write`" in linear.apply(access, CREATE, attempt_context).message
 
 
-@pytest.mark.parametrize("unit", [1, 1000])
-def test_rate_limit_reset_is_parsed_in_seconds_and_milliseconds(unit: int) -> None:
+@pytest.mark.parametrize("ticks_per_second", [1, 1000])
+def test_rate_limit_reset_is_parsed_in_seconds_and_milliseconds(ticks_per_second: int) -> None:
     now = 1_770_000_000.0
-    headers = {"x-ratelimit-requests-remaining": "0", "x-ratelimit-requests-reset": str(int(now + 42) * unit)}
+    headers = {
+        "x-ratelimit-requests-remaining": "0",
+        "x-ratelimit-requests-reset": str(int(now + 42) * ticks_per_second),
+    }
     assert get_retry_delay(Response("Linear", 400, headers, b"", 0.1), now) == 42
     complexity = {name.replace("requests", "complexity"): value for name, value in headers.items()}
     assert get_retry_delay(Response("Linear", 400, complexity, b"", 0.1), now) == 42
@@ -327,7 +331,7 @@ def test_preflight_reports_identity_team_and_rate_limit(
     linear: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators
 ) -> None:
     findings = linear.check(access)
-    assert "Motion Mavericks as Rollback Portal with a personal API key" in findings[0].message
+    assert "Motion Mavericks as Rollback Portal using a personal API key" in findings[0].message
     assert {finding.level for finding in findings} == {"ok"}
     oauth = connect("linear", credentials={"token": "lin_oauth_simulatedmotionmavericks"})
     assert "OAuth" in linear.check(oauth)[0].message
@@ -337,7 +341,7 @@ def test_preflight_reports_identity_team_and_rate_limit(
     team = simulators.describe()["linear"]["objects"]["team_id"]
     assert get_finding_levels(linear.check(connect("linear", settings={"team": team})), "team") == {"ok"}
     wrong_access = connect("linear", settings={"sign_in": "OAuth token"})
-    assert "Bearer" in linear.check(wrong_access)[0].message
+    assert "Check that the authentication method matches the credential" in linear.check(wrong_access)[0].message
     assert simulators.journal("linear") == []
 
 

@@ -38,6 +38,7 @@ def test_webhook_is_accepted_within_a_minute_of_signed_timestamp(linear: Provide
     for invalid_timestamp in ((now - 61) * 1000, (now + 61) * 1000, now, None, True, str(now * 1000), [], float("nan")):
         assert not accepted(invalid_timestamp), invalid_timestamp
     assert not accepted(None, **{"linear-timestamp": str(int(now * 1000))}), "the header is not signed"
+    # A wrong secret, a modified body, an empty secret and deeply nested JSON are all rejected.
     body = json.dumps({"webhookTimestamp": now * 1000}).encode()
     assert not hook.accepts(signature_headers(body, "other"), body, "lin_wh_secret", now)
     assert not hook.accepts(signature_headers(body), body + b" ", "lin_wh_secret", now)

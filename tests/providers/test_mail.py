@@ -48,7 +48,7 @@ def test_each_recipient_gets_own_email_and_retry_reuses_message_id(
     outcome = send_email(
         access, attempt_context, ADA, BO, html="<p>We know.</p>", unsubscribe=[unsubscribe_url, unsubscribe_url]
     )
-    assert (outcome.kind, outcome.message) == (OutcomeKind.SUCCEEDED, "Own mail took all 2 mails.")
+    assert (outcome.kind, outcome.message) == (OutcomeKind.SUCCEEDED, "Own mail accepted all 2 emails.")
     first_email, second_email = server.mails
     assert (first_email["To"], second_email["To"], first_email["Subject"]) == (ADA, BO, "Störung")
     assert (first_email["From"], first_email["Reply-To"]) == ("Ops <ops@motion.example>", "help@motion.example")
@@ -56,6 +56,7 @@ def test_each_recipient_gets_own_email_and_retry_reuses_message_id(
     text = first_email.get_body(("plain",)).get_content()  # type: ignore[union-attr]
     assert text.splitlines()[:3] == ["We know.", ".", "More soon."]
     assert unsubscribe_url in text
+    # A second attempt of the same step reuses the recipient's Message-ID.
     send_email(access, second_attempt, ADA)
     assert server.mails[2]["Message-ID"] == first_email["Message-ID"] != second_email["Message-ID"]
 
@@ -66,7 +67,7 @@ def test_list_unsubscribe_header_is_not_folded_or_encoded() -> None:
     raw_email = message_builder.build_email(
         "Ops <ops@motion.example>", "", ADA, content, idempotency_key="k", unsubscribe_url=unsubscribe_url
     ).as_bytes()
-    assert f"\r\nList-Unsubscribe: <{unsubscribe_url}>\r\n".encode() in raw_email, "whole, and in no encoded words"
+    assert f"\r\nList-Unsubscribe: <{unsubscribe_url}>\r\n".encode() in raw_email, "the header was folded or encoded"
 
 
 def test_rejected_recipients_are_reported_with_accepted_ones(
@@ -74,7 +75,7 @@ def test_rejected_recipients_are_reported_with_accepted_ones(
 ) -> None:
     outcome = send_email(access, attempt_context, ADA, UNKNOWN_RECIPIENT, BO)
     assert outcome.kind is OutcomeKind.SUCCEEDED
-    assert "took 2 of 3 mails. Not to gone@harbour.example (550 no such mailbox)." in outcome.message
+    assert "accepted 2 of 3 emails. Not sent to gone@harbour.example (550 no such mailbox)." in outcome.message
     assert outcome.evidence == {"taken": [ADA, BO], "gone": [UNKNOWN_RECIPIENT]}
     all_rejected = send_email(access, attempt_context, UNKNOWN_RECIPIENT)
     assert (all_rejected.kind, all_rejected.status) == (OutcomeKind.REJECTED, 550)
@@ -86,7 +87,7 @@ def test_deferred_recipient_is_retried_only_if_none_was_accepted(
     server.answers = {b"<bo": "451 greylisted, come back"}
     outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [ADA])
-    assert "and to nobody else" in outcome.message
+    assert "Resend to these recipients only." in outcome.message
     single_outcome = send_email(access, attempt_context, BO)
     assert (single_outcome.kind, single_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 60)
 
@@ -97,7 +98,7 @@ def test_disconnect_after_message_data_is_ambiguous(
     server.breaks_off = True
     outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [])
-    assert "while it took the one to ada@harbour.example" in outcome.message
+    assert "while sending to ada@harbour.example" in outcome.message
     assert "Bo Öst" in outcome.message
     assert len(server.mails) == 1
 
@@ -123,10 +124,11 @@ def test_password_is_sent_only_over_tls_and_never_logged(
     server.users["ops"] = CANARY
     login_access = replace(access, settings={**access.settings, "user": "ops", "encryption": ""})
     login_access = replace(login_access, credentials={"password": password})
-    assert "offers no encryption" in MAIL.check(login_access)[0].message
+    # First without STARTTLS, then with an untrusted certificate, then with a trusted one.
+    assert "does not support STARTTLS" in MAIL.check(login_access)[0].message
     server.certificate = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.certificate.load_cert_chain(file := write_certificate(tmp_path, "127.0.0.1"))
-    assert "certificate" in MAIL.check(login_access)[0].message, "a certificate that nobody vouches for is not believed"
+    assert "certificate" in MAIL.check(login_access)[0].message, "an untrusted certificate must be rejected"
     monkeypatch.setenv("SSL_CERT_FILE", str(file))
     outcome = send_email(login_access, attempt_context, ADA)
     assert outcome.kind is kind, outcome.message

@@ -54,9 +54,9 @@ def test_playback_check_does_not_send_api_token(connect: Connect, serve: Serve) 
     [
         (400, "malformed"),
         (403, "playback restriction"),
-        (404, "is it an asset's id?"),
-        (410, "cannot be delivered"),
-        (502, "cannot be delivered"),
+        (404, "check that it is not an asset ID"),
+        (410, "currently unavailable"),
+        (502, "currently unavailable"),
     ],
 )
 def test_manifest_error_status_fails_check_with_reason(
@@ -65,18 +65,18 @@ def test_manifest_error_status_fails_check_with_reason(
     simulators.update_settings("mux", stream_status=status)
     result = MUX.examine(connect("mux"), playback_call())
     assert result.holds is False
-    assert f"answers {status}" in result.message
+    assert f"returned {status}" in result.message
     assert message in result.message
 
 
-def test_an_assets_id_is_not_a_playback_id(connect: Connect) -> None:
-    assert "is it an asset's id?" in MUX.examine(connect("mux"), playback_call("MOTIONMAReady")).message
+def test_asset_id_used_as_playback_id_is_reported(connect: Connect) -> None:
+    assert "check that it is not an asset ID" in MUX.examine(connect("mux"), playback_call("MOTIONMAReady")).message
 
 
 def test_unavailable_playlist_fails_check(connect: Connect, simulators: Simulators) -> None:
     simulators.update_settings("mux", rendition_status=503)
     result = MUX.examine(connect("mux"), playback_call())
-    assert (result.holds, "its first playlist does not" in result.message) == (False, True)
+    assert (result.holds, "its first playlist did not" in result.message) == (False, True)
 
 
 def test_preparing_asset_fails_checks_until_ready(connect: Connect, simulators: Simulators) -> None:
@@ -84,12 +84,12 @@ def test_preparing_asset_fails_checks_until_ready(connect: Connect, simulators: 
         playback_call("MOTIONMAPreparingPlay"),
         ActionCall("asset", {"asset_id": "MOTIONMAPreparing"}),
     )
-    simulators.advance(60)
+    simulators.advance(60)  # 10% of the 600s that the seeded asset takes to process
     result = MUX.examine(connect("mux"), playback_check)
-    assert (result.holds, "is not ready to be played" in result.message) == (False, True)
+    assert (result.holds, "is not ready for playback" in result.message) == (False, True)
     asset_result = MUX.examine(connect("mux"), asset_check)
     assert asset_result.holds is False
-    assert "still being made, 10" in asset_result.message
+    assert "still processing, 10" in asset_result.message
     simulators.advance(600)
     assert MUX.examine(connect("mux"), asset_check).holds is True
     assert MUX.examine(connect("mux"), playback_check).holds is True
@@ -97,19 +97,19 @@ def test_preparing_asset_fails_checks_until_ready(connect: Connect, simulators: 
 
 def test_idle_live_stream_gives_unknown_result(connect: Connect) -> None:
     result = MUX.examine(connect("mux"), playback_call("MOTIONMALivePlay"))
-    assert (result.holds, "idle just now" in result.message) == (None, True)
+    assert (result.holds, "is idle" in result.message) == (None, True)
 
 
 def test_errored_asset_reports_reason(connect: Connect) -> None:
     result = MUX.examine(connect("mux"), ActionCall("asset", {"asset_id": "MOTIONMAErrored"}))
     assert result.holds is False
-    assert result.message == "The asset could not be made: The input file could not be read."
+    assert result.message == "Asset processing failed: The input file could not be read."
 
 
 def test_asset_of_other_environment_gives_unknown_result(connect: Connect) -> None:
     result = MUX.examine(connect("mux"), ActionCall("asset", {"asset_id": "PARTPULSReady"}))
     assert result.holds is None
-    assert "only the assets of its own environment" in result.message
+    assert "token belongs to the right Mux environment" in result.message
 
 
 def test_signed_stream_is_checked_with_playback_token(connect: Connect, pem: str) -> None:
@@ -124,7 +124,7 @@ def test_playback_token_is_not_logged(connect: Connect, pem: str, log: list[str]
     access = connect("mux", credentials={"signing_key_id": "muxkeyMOTIONMA", "signing_key": pem})
     MUX.examine(access, playback_call(SIGNED_PLAYBACK_ID, signed=True))
     assert f"→ GET /{SIGNED_PLAYBACK_ID}.m3u8" in log
-    assert "eyJ" not in "".join(log)
+    assert "eyJ" not in "".join(log)  # every JWT starts with "eyJ"
 
 
 def test_playback_token_has_expected_jwt_header_claims_and_signature(key: RSAPrivateKey, pem: str) -> None:
@@ -180,7 +180,7 @@ def test_external_playlist_is_reported_and_not_requested(serve: Serve) -> None:
     server = serve(respond_by_route({"GET /abc.m3u8": manifest}))
     result = MUX.examine(ConnectionConfig(server.url, {}, TOKEN), playback_call("abc"))
     assert (result.holds, len(server.requests)) == (True, 1)
-    assert ("unknown", "The manifest's playlist lies elsewhere and was not asked for.") in result.readings
+    assert ("unknown", "The playlist is on an external host and was not checked.") in result.readings
 
 
 def test_empty_manifest_fails_check(serve: Serve) -> None:
@@ -199,7 +199,7 @@ def test_preflight_warns_if_token_sees_no_assets(serve: Serve) -> None:
     assert levels == {"sign-in": "ok", "environment": "warning", "limits": "ok"}
 
 
-def test_a_wrong_token_is_an_error(connect: Connect) -> None:
+def test_preflight_fails_for_invalid_token(connect: Connect) -> None:
     findings = MUX.check(connect("mux", credentials={"token_secret": "nobody-knows-it"}))
     assert [(finding.level, finding.code) for finding in findings] == [("error", "sign-in")]
     assert "Unauthorized request" in findings[0].message

@@ -22,6 +22,7 @@ from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 
 TRIGGER = ActionCall("trigger", {"summary": "Portal release broken"})
+# QMOTION00411 is the simulator's seeded open incident.
 NOTE = ActionCall("note", {"incident": "QMOTION00411", "content": "Rolled back to v2.30.3"})
 
 
@@ -68,7 +69,7 @@ def test_trigger_is_not_verified_until_incident_exists(
     assert pagerduty.verify(access, TRIGGER, attempt_context).proof is VerificationStatus.SATISFIED
 
 
-def test_a_routing_key_alone_is_enough_to_page(
+def test_routing_key_without_api_token_can_only_trigger(
     pagerduty: Provider, connect: Connect, attempt_context: AttemptContext
 ) -> None:
     access = connect("pagerduty", credentials={"api_token": ""})
@@ -89,7 +90,7 @@ def test_trigger_requires_routing_key_or_service_id(
     assert "service" in {finding.code for finding in pagerduty.check(access) if finding.level == "warning"}
 
 
-def test_a_note_is_found_by_its_marker(
+def test_note_is_found_by_its_marker(
     pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     assert pagerduty.observe(access, NOTE, attempt_context).seen is ObservedState.OTHER
@@ -108,7 +109,7 @@ def test_unknown_from_email_fails_preflight_and_apply(
     assert "From" in outcome.message
 
 
-def test_an_unknown_incident_is_refused(
+def test_note_on_unknown_incident_is_rejected(
     pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     assert (
@@ -212,7 +213,7 @@ def test_acknowledge_does_not_reopen_resolved_incident(
     assert pagerduty.observe(access, ACKNOWLEDGE).seen is ObservedState.OTHER
     outcome = pagerduty.apply(access, ACKNOWLEDGE, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "would open it again" in outcome.message
+    assert "would reopen it" in outcome.message
     assert simulators.journal("pagerduty") == []
 
 
@@ -243,13 +244,16 @@ def test_incident_triggered_with_key_is_resolved_by_key(
     )
     simulators.advance(5)
     assert pagerduty.verify(test_access, resolve, attempt_context).proof is VerificationStatus.SATISFIED
-    assert pagerduty.observe(access, trigger, attempt_context).seen is ObservedState.OTHER, "the key may page again"
+    assert pagerduty.observe(access, trigger, attempt_context).seen is ObservedState.OTHER, (
+        "a resolved key can be triggered again"
+    )
 
 
 def test_open_incident_takes_precedence_over_resolved_with_same_key(
     pagerduty: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     trigger = ActionCall("trigger", {"summary": "Broken", "key": "inc-7"})
+    # Trigger, resolve, then trigger again with the same key.
     for number in range(2):
         pagerduty.apply(access, trigger, replace(attempt_context, idempotency_key=f"idem-{number}"))
         simulators.advance(5)
@@ -277,13 +281,13 @@ def test_status_change_requires_exactly_one_incident_selector(parameters: dict[s
 @pytest.mark.parametrize(
     ("code", "status", "kind"),
     [
-        (1001, 400, OutcomeKind.SUCCEEDED),
+        (1001, 400, OutcomeKind.SUCCEEDED),  # already resolved
         (1001, 409, OutcomeKind.SUCCEEDED),
-        (1002, 400, OutcomeKind.REJECTED),
-        (1005, 400, OutcomeKind.RETRY_LATER),
+        (1002, 400, OutcomeKind.REJECTED),  # already acknowledged
+        (1005, 400, OutcomeKind.RETRY_LATER),  # concurrent update
         (1005, 409, OutcomeKind.RETRY_LATER),
-        (1008, 400, OutcomeKind.REJECTED),
-        (2010, 403, OutcomeKind.REJECTED),
+        (1008, 400, OutcomeKind.REJECTED),  # unknown From user
+        (2010, 403, OutcomeKind.REJECTED),  # access denied
     ],
 )
 def test_status_change_error_codes_map_to_outcomes(
@@ -335,7 +339,7 @@ def test_plan_without_responder_feature_warns_and_rejects(
     assert "plan" in {finding.code for finding in pagerduty.check(access) if finding.level == "warning"}
     outcome = pagerduty.apply(access, RESPONDERS, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.REJECTED, 402)
-    assert "plan does not have this" in outcome.message
+    assert "plan does not include this feature" in outcome.message
     assert pagerduty.observe(access, RESPONDERS, attempt_context).seen is ObservedState.UNREADABLE
 
 
@@ -410,6 +414,7 @@ def test_webhook_for_own_incident_creates_no_alert(
         return len(hook.alerts(hook.completed(payload, lambda: lookup_access)))
 
     assert count_alerts(own_incident_id) == 0
-    assert count_alerts("QMOTION00411") == 1, "somebody else's"
-    assert count_alerts("QNOBODY") == 1, "what cannot be looked up counts"
+    assert count_alerts("QMOTION00411") == 1, "an incident created outside the portal raises an alert"
+    assert count_alerts("QNOBODY") == 1, "an incident that cannot be looked up raises an alert"
+    # Without an API token, the portal cannot recognise its own incident.
     assert count_alerts(own_incident_id, replace(access, credentials={"routing_key": "r" * 32})) == 1

@@ -114,8 +114,8 @@ def test_async_query_is_polled_until_complete(
     ("status", "message"),
     [
         ({"id": "q1", "complete": True, "error": True, "error_message": "Out of memory"}, "Out of memory"),
-        ({"id": "q1", "complete": False}, "did not compute"),
-        ({"id": "../q1", "complete": False}, "cannot be a query's id"),
+        ({"id": "q1", "complete": False}, "timed out"),
+        ({"id": "../q1", "complete": False}, "is not valid as a query ID"),
     ],
 )
 def test_failed_or_unfinished_async_query_is_reported(
@@ -132,9 +132,9 @@ UNUSABLE_RESULTS = {
     "no rows": {"results": []},
     "nulls": {"results": [[None, 9, "2026-01-01T00:00:00Z"]]},
     "NaN": {"results": [["NaN", 9, "2026-01-01T00:00:00Z"]]},
-    "nothing happened": {"results": [[0, 0, None]]},
-    "another shape": {"results": {"a": 1}},
-    "a list": [],
+    "no events": {"results": [[0, 0, None]]},
+    "results is not a list": {"results": {"a": 1}},
+    "body is a list": [],
 }
 
 
@@ -152,7 +152,7 @@ def test_query_error_is_quoted(posthog: Provider, serve: Serve) -> None:
         posthog, ConnectionConfig(serve(respond_with(400, body)).url, SETTINGS, CREDENTIALS), "active_users"
     )
     assert result.holds is None
-    assert "PostHog answered 400" in result.message
+    assert "PostHog returned 400" in result.message
     assert "Unable to resolve field" in result.message
 
 
@@ -238,7 +238,7 @@ def test_flag_is_found_across_pages_and_has_inverse(
     assert before.identity == {"share-signing-v2": True}
     assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert posthog.observe(access, call).seen is ObservedState.DESIRED
-    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "once more is harmless"
+    assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "repeating the call is safe"
     assert posthog.inverse_of(call, before) == ActionCall("flags_on", {"flags": ["share-signing-v2"]})
     assert posthog.inverse_of(call, posthog.observe(access, call)) is None
 
@@ -248,7 +248,7 @@ def test_unknown_flag_is_rejected_before_any_mutation(
 ) -> None:
     call = ActionCall("flags_off", {"flags": ["nobody"]}, part="nobody")
     outcome = posthog.apply(access, call, attempt_context)
-    assert (outcome.kind, "no feature flag nobody" in outcome.message) == (OutcomeKind.REJECTED, True)
+    assert (outcome.kind, "Feature flag nobody not found" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert posthog.observe(access, call).seen is ObservedState.UNREADABLE
     assert simulators.journal("posthog") == []
 

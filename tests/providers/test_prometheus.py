@@ -49,6 +49,7 @@ def test_error_rate_and_p95_recover_after_rollback(
     simulators: Simulators,
     attempt_context: AttemptContext,
 ) -> None:
+    # The simulated site starts on a bad release with a 12% error rate and a p95 of 400 to 500 ms.
     error_rate = run_check(prometheus, access, "error_rate")
     assert (error_rate.holds, round(error_rate.value or 0)) == (False, 12)
     assert (error_rate.samples or 0) > 1000
@@ -62,7 +63,7 @@ def test_error_rate_and_p95_recover_after_rollback(
     assert run_check(prometheus, access, "latency_p95", below=300).holds is True
 
 
-def test_a_service_that_never_failed_is_0_percent(
+def test_error_rate_is_zero_without_failures(
     prometheus: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
@@ -111,7 +112,10 @@ def test_custom_query_must_use_window_placeholder(prometheus: Provider, access: 
         ("rate(http_requests_total[$window])", "2 series"),
         ("sum(rate(http_requests_total[$window]", "parse error"),
         ("http_requests_total{code!~$window}", "400"),
-        ("http_requests_total / sum by (job) (rate(http_requests_total[$window])) + http_requests_total", "no series"),
+        (
+            "http_requests_total / sum by (job) (rate(http_requests_total[$window])) + http_requests_total",
+            "no matching series",
+        ),
         ("0 * vector(1) / sum(0 * rate(http_requests_total[$window]))", "NaN"),
         ("vector(1) / sum(0 * rate(http_requests_total[$window]))", "+Inf"),
     ],
@@ -135,9 +139,9 @@ NON_NUMERIC_RESPONSES = {
     "a matrix": success_payload([{"metric": {}, "values": [[1, "1"]]}], "matrix"),
     "a string": success_payload([1, "up"], "string"),
     "two series": success_payload([{"metric": {}, "value": [1, "1"]}, {"metric": {}, "value": [1, "2"]}]),
-    "an error with 200": {"status": "error", "errorType": "timeout", "error": "query timed out"},
+    "error in a 200 response": {"status": "error", "errorType": "timeout", "error": "query timed out"},
     "no value": success_payload([{"metric": {}}]),
-    "a page for people": "<html>",
+    "HTML page": "<html>",
 }
 
 
@@ -157,7 +161,7 @@ def test_query_error_is_quoted(prometheus: Provider, serve: Serve, status: int) 
     )
     result = run_query(prometheus, ConnectionConfig(server.url, {}, {}), "a[$window] / b")
     assert result.holds is None
-    assert f"Prometheus answered {status}" in result.message
+    assert f"Prometheus returned {status}" in result.message
     assert "many-to-many matching" in result.message
 
 
@@ -185,7 +189,7 @@ def test_bearer_or_basic_auth_is_sent_and_redacted(prometheus: Provider, serve: 
 def test_malformed_selector_is_rejected(prometheus: Provider, access: ConnectionConfig, selector: str) -> None:
     result = run_check(prometheus, access, "error_rate", selector=selector)
     assert result.holds is None
-    assert "cannot select series" in result.message
+    assert "Invalid selector" in result.message
 
 
 def test_check_selector_overrides_connection_selector(prometheus: Provider, access: ConnectionConfig) -> None:
@@ -198,9 +202,9 @@ def test_prometheus_3_label_names_are_supported(prometheus: Provider, connect: C
     result = run_check(
         prometheus, connect("prometheus", settings={"status_label": "http.response.status_code"}), "error_rate"
     )
-    assert round(result.value or 0) == 12
+    assert round(result.value or 0) == 12  # the simulated site's initial error rate
     unsafe_access = connect("prometheus", settings={"status_label": 'code"} or up{"a'})
-    assert "cannot be a name" in run_check(prometheus, unsafe_access, "error_rate").message
+    assert "Invalid Prometheus name" in run_check(prometheus, unsafe_access, "error_rate").message
 
 
 @pytest.mark.parametrize(
@@ -238,5 +242,5 @@ def test_provider_has_no_actions(
     assert prometheus.apply(access, ActionCall("delete", {}), attempt_context).kind is OutcomeKind.REJECTED
 
 
-def test_a_window_below_a_minute_is_refused(prometheus: Provider, access: ConnectionConfig) -> None:
+def test_window_under_one_minute_fails_validation(prometheus: Provider, access: ConnectionConfig) -> None:
     assert prometheus.check_problems(ActionCall("error_rate", {"window_minutes": 0.5, "below": 1}))

@@ -50,7 +50,7 @@ def shop() -> Iterator[RawServer]:
 def prometheus_url(shop: RawServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The URL of a Prometheus server that has scraped the service several times."""
     with run_prometheus(tmp_path_factory.mktemp("prometheus"), CONFIG_TEMPLATE.format(port=shop.port)) as server:
-        eventually(lambda: len(shop.requests) > MIN_SCRAPES, within=60, description="looking at the shop")
+        eventually(lambda: len(shop.requests) > MIN_SCRAPES, within=60, description="enough scrapes")
         yield server
 
 
@@ -65,7 +65,9 @@ def test_checks_return_known_metric_values(access: ConnectionConfig) -> None:
     error_rate = adapter.examine(access, ActionCall("error_rate", {"window_minutes": 1, "below": 5}))
     assert (error_rate.holds, round(error_rate.value or 0, 6)) == (False, 8)
     latency = adapter.examine(access, ActionCall("latency_p95", {"window_minutes": 1, "below": 400}))
-    assert (latency.holds, round(latency.value or 0, 3)) == (True, 300), "half way between 0.1 and 0.5 s"
+    assert (latency.holds, round(latency.value or 0, 3)) == (True, 300), (
+        "p95 is interpolated halfway between the 100 ms and 500 ms buckets"
+    )
     query = 'sum(rate(http_requests_total{code="500"}[$window])) / sum(rate(http_requests_total[$window]))'
     custom_result = adapter.examine(access, ActionCall("value", {"window_minutes": 1, "below": 1, "query": query}))
     assert (custom_result.holds, round(custom_result.value or 0, 6)) == (True, 0.08)

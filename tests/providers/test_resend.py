@@ -80,13 +80,13 @@ def test_retry_is_deduplicated_by_idempotency_key(
     assert retry_outcome.kind is OutcomeKind.SUCCEEDED
     assert len(simulators.effects("resend")) == 1
     first_body, second_body = (entry["body"] for entry in simulators.journal("resend"))
-    assert first_body == second_body, "a repetition must be the same to the byte"
+    assert first_body == second_body, "a retry must send an identical body"
 
 
 def test_send_is_reported_unreadable_only_after_an_attempt(connect: Connect, attempt_context: AttemptContext) -> None:
     assert RESEND.observe(connect("resend"), build_send_call()).seen is ObservedState.OTHER
     later = RESEND.observe(connect("resend"), build_send_call(), attempt_context)
-    assert (later.seen, "Sending again within 24 hours is harmless" in later.summary) == (
+    assert (later.seen, "Retrying within 24 hours is safe" in later.summary) == (
         ObservedState.UNREADABLE,
         True,
     )
@@ -107,7 +107,7 @@ def test_different_email_with_same_key_needs_operator(
     apply(connect("resend"), build_send_call(), attempt_context)
     outcome = apply(connect("resend"), build_send_call(text="Something else."), second_attempt)
     assert (outcome.kind, outcome.needs_operator, outcome.status) == (OutcomeKind.REJECTED, True, 409)
-    assert "with other content" in outcome.message
+    assert "with different content" in outcome.message
     assert len(simulators.effects("resend")) == 1
 
 
@@ -127,7 +127,7 @@ def test_exhausted_quota_is_not_retried(
     simulators.update_settings("resend", daily_quota=1)
     outcome = apply(connect("resend"), build_send_call(), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
-    assert "today's quota is used up" in outcome.message
+    assert "daily Resend quota is exhausted" in outcome.message
     assert simulators.effects("resend") == []
 
 
@@ -156,7 +156,7 @@ def test_fewer_ids_than_emails_is_ambiguous(serve: Serve, attempt_context: Attem
     access = ConnectionConfig(server.url, {"sender": "ops@a.example"}, {"api_key": "re_123456789"})
     outcome = apply(access, build_send_call(), attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS
-    assert "named 1 mails and not 2" in outcome.message
+    assert "confirmed 1 of 2 emails" in outcome.message
 
 
 INJECTIONS = (
@@ -178,7 +178,7 @@ def test_invalid_recipient_is_rejected_before_sending(
 ) -> None:
     call = build_send_call([ADA, address])
     (problem,) = RESEND.problems(call)
-    assert "is not a mail address" in problem
+    assert "is not a valid email address" in problem
     assert "\n" not in problem
     assert apply(connect("resend"), call, attempt_context).kind is OutcomeKind.REJECTED
     assert simulators.journal("resend") == []
@@ -191,11 +191,12 @@ def test_header_injection_in_subject_is_rejected(subject: str) -> None:
 
 
 def test_empty_or_oversized_recipient_list_is_rejected() -> None:
-    assert RESEND.problems(build_send_call([])) == ["“to” names nobody."]
+    assert RESEND.problems(build_send_call([])) == ["“to” must contain at least one recipient."]
     recipients = [f"p{number}@harbour.example" for number in range(100)]
     assert RESEND.problems(build_send_call(recipients)) == []
+    # A duplicate does not count towards the limit.
     assert RESEND.problems(build_send_call([*recipients, "P1@HARBOUR.example"])) == []
-    assert "more than 100" in RESEND.problems(build_send_call([*recipients, ADA]))[0]
+    assert "exceeds the limit of 100" in RESEND.problems(build_send_call([*recipients, ADA]))[0]
 
 
 def test_international_domains_are_punycode_encoded() -> None:
@@ -250,7 +251,7 @@ def test_preflight_flags_test_or_unknown_domain(sender: str, level: str, connect
     assert RESEND.check(access)[1].level == level
 
 
-def test_an_unknown_key_is_an_error(connect: Connect) -> None:
+def test_preflight_fails_for_unknown_key(connect: Connect) -> None:
     findings = RESEND.check(connect("resend", credentials={"api_key": "re_nobody_knows_it"}))
     assert [(finding.level, finding.code) for finding in findings] == [("error", "sign-in")]
 

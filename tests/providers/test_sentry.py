@@ -56,6 +56,7 @@ def test_error_rate_falls_after_rollback(
     simulators: Simulators,
     attempt_context: AttemptContext,
 ) -> None:
+    # The simulated site starts on a bad release with a 12% error rate.
     broken = run_check(sentry, access, "error_rate")
     assert (broken.holds, round(broken.value or 0)) == (False, 12)
     assert broken.samples
@@ -64,7 +65,9 @@ def test_error_rate_falls_after_rollback(
     rollback = ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT})
     get_provider("vercel").apply(connect("vercel"), rollback, attempt_context)
     simulators.advance(30)
-    assert run_check(sentry, access, "error_rate").holds is False, "the window still holds the minutes before"
+    assert run_check(sentry, access, "error_rate").holds is False, (
+        "the window still includes errors from before the rollback"
+    )
     simulators.advance(8 * 60)
     healthy = run_check(sentry, access, "error_rate")
     assert (healthy.holds, (healthy.value or 9) < 1) == (True, True)
@@ -86,7 +89,7 @@ def test_injected_spike_shows_in_five_minute_window(sentry: Provider, connect: C
 def test_hourly_metric_rejects_five_minute_window(sentry: Provider, access: ConnectionConfig) -> None:
     call = ActionCall("crash_free_sessions", {"window_minutes": 5, "above": 99})
     (problem,) = sentry.check_problems(call)
-    assert "60 minutes and more" in problem
+    assert "at least 60 minutes" in problem
     assert sentry.examine(access, call).holds is None
 
 
@@ -128,9 +131,11 @@ def test_low_count_is_inconclusive_while_sentry_drops_events(
     simulators.update_settings("sentry", dropped_percent=95)
     check_result = run_check(sentry, access, "error_events", below=40)
     assert (0 < (check_result.value or 0) < 40, check_result.holds) == (True, None)
-    assert "threw" in check_result.message
+    assert "recently dropped" in check_result.message
     simulators.update_settings("sentry", dropped_percent=50)
-    assert run_check(sentry, access, "error_events").holds is False, "more than there may be is too many all the same"
+    assert run_check(sentry, access, "error_events").holds is False, (
+        "a count above the threshold fails even if events were dropped"
+    )
     assert "quota" in {finding.code for finding in sentry.check(access) if finding.level == "warning"}
 
 
@@ -171,26 +176,31 @@ def build_bucket(minute: int, value: Any, incomplete: bool = False) -> dict[str,
 
 def test_incomplete_buckets_are_ignored(sentry: Provider, serve: Serve) -> None:
     fake_sentry = FakeSentry(
-        [*(build_bucket(minute, 1) for minute in range(10)), build_bucket(10, 0, True), build_bucket(11, 0, True)]
+        [
+            *(build_bucket(minute, 1) for minute in range(10)),
+            build_bucket(10, 0, incomplete=True),
+            build_bucket(11, 0, incomplete=True),
+        ]
     )
     check_result = run_check(sentry, fake_sentry.access(serve), "error_events")
+    # The window covers the last five complete buckets, with one error each.
     assert (check_result.value, check_result.window_seconds) == (5, 300)
     assert check_result.as_of
     assert 120 <= time.time() - check_result.as_of.timestamp() < 240
     (query,) = fake_sentry.queries
     assert query["interval"] == ["60"]
     assert query["dataset"] == ["errors"]
-    assert query["project"] == ["41"], "older servers know projects by number only"
+    assert query["project"] == ["41"], "older servers accept only numeric project IDs"
     assert query["environment"] == ["production"]
 
 
 GAPS = {
     "nothing": [],
-    "too little": [build_bucket(9, 0)],
-    "only what is incomplete": [build_bucket(minute, 0, True) for minute in range(10)],
+    "too few buckets": [build_bucket(9, 0)],
+    "only incomplete buckets": [build_bucket(minute, 0, incomplete=True) for minute in range(10)],
     "nulls": [build_bucket(minute, None) for minute in range(10)],
     "NaN": [build_bucket(minute, "NaN") for minute in range(10)],
-    "a hole": [build_bucket(minute, 0) for minute in (1, 2, 3, 8, 9)],
+    "gap": [build_bucket(minute, 0) for minute in (1, 2, 3, 8, 9)],
     "coarser than the window": [build_bucket(minute, 0) for minute in (-109, -49, 11)],
     "yesterday's": [build_bucket(minute - 1440, 0) for minute in range(10)],
 }
@@ -215,7 +225,9 @@ def test_check_passes_when_dropped_event_count_is_unknown(sentry: Provider, serv
     fake_sentry = FakeSentry([build_bucket(minute, 0) for minute in range(10)], stats_status=404)
     check_result = run_check(sentry, fake_sentry.access(serve), "error_events")
     assert check_result.holds is True
-    assert ("unknown", True) in [(mark, "threw errors away" in text) for mark, text in check_result.readings]
+    assert ("unknown", True) in [
+        (mark, "whether Sentry dropped errors" in text) for mark, text in check_result.readings
+    ]
 
 
 @pytest.mark.parametrize("body", ['"Too many requests"', "Too many requests", '{"detail": "70 requests in 1 second"}'])
@@ -235,7 +247,7 @@ def test_rate_limit_uses_reset_header_regardless_of_body(
 def test_invalid_query_reports_parse_error(sentry: Provider, access: ConnectionConfig) -> None:
     check_result = run_check(sentry, access, "error_events", query='release:"half')
     assert check_result.holds is None
-    assert "Sentry answered 400" in check_result.message
+    assert "Sentry returned 400" in check_result.message
     assert "Parse error" in check_result.message
 
 
@@ -244,7 +256,7 @@ def test_version_with_special_characters_is_url_encoded(
     sentry: Provider, access: ConnectionConfig, attempt_context: AttemptContext, version: str
 ) -> None:
     release, deploy = ActionCall("release", {"version": version}), ActionCall("deploy", {"version": version})
-    assert sentry.apply(access, deploy, attempt_context).kind is OutcomeKind.REJECTED, "there is no such release yet"
+    assert sentry.apply(access, deploy, attempt_context).kind is OutcomeKind.REJECTED, "the release does not exist yet"
     assert sentry.apply(access, release, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert sentry.observe(access, release).seen is ObservedState.DESIRED
     assert sentry.apply(access, deploy, attempt_context).kind is OutcomeKind.SUCCEEDED

@@ -41,7 +41,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     try:
         control_plane = Cluster(tmp_path_factory.mktemp("cluster"))
     except LauncherError as error:  # conda-forge builds it for Linux on x86-64 only
-        pytest.skip(f"Kubernetes cannot be had here: {error}")
+        pytest.skip(f"Kubernetes is unavailable on this platform: {error}")
     yield control_plane
     control_plane.close()
 
@@ -59,7 +59,7 @@ def kubelet(cluster: Cluster) -> Iterator[Kubelet]:
 
 @pytest.fixture(scope="session")
 def argo(cluster: Cluster) -> str:
-    """Argo CD's own kind of object, where it keeps them."""
+    """Install the Argo CD Application CRD and the documented role; return the API path for applications."""
     cluster.install_crd("applications", "Application")
     cluster.request("POST", "/api/v1/namespaces", {"metadata": {"name": "argocd"}})
     command = "create role rollback-portal --namespace argocd --verb=get,patch --resource=applications.argoproj.io"
@@ -70,7 +70,7 @@ def argo(cluster: Cluster) -> str:
 
 @pytest.fixture(scope="session")
 def rollouts(cluster: Cluster) -> None:
-    """The kind of object that Argo Rollouts brings."""
+    """Install the Argo Rollouts CRD."""
     cluster.install_crd("rollouts", "Rollout")
 
 
@@ -91,7 +91,7 @@ class Shop:
         return self.cluster.kubectl("--namespace", self.namespace, *args, stdin=stdin)
 
     def deploy(self, *images: str, kind: str = "Deployment", replicas: int = 2) -> None:
-        """Deploy the images in order, waiting for each rollout."""
+        """Deploy the images in order as revisions 1, 2, ..., waiting for each rollout."""
         name = f"{kind.lower()}/web"
         self.access = replace(self.access, settings={**self.access.settings, "workload": name})
         self.cluster.request("POST", self.build_path(kind), build_workload(kind, images[0], replicas))

@@ -107,7 +107,7 @@ class Cluster:
                 return False
             return True
 
-        eventually(is_served, within=30, description=f"the kind {kind}")
+        eventually(is_served, within=30, description=f"the {kind} CRD to be served")
 
     def close(self) -> None:
         """Kill the control plane processes."""
@@ -143,7 +143,7 @@ class Cluster:
             "--service-cluster-ip-range=10.0.0.0/24",
             "--disable-admission-plugins=ServiceAccount",
             "--profiling=false",
-            "--watch-cache=false",  # it needs a newer etcd than conda-forge has, and is of no use to so small a cluster
+            "--watch-cache=false",  # requires a newer etcd than conda-forge provides
         )
         eventually(self._is_ready, within=120, description="start of the API server")
         self._spawn(

@@ -110,7 +110,8 @@ class FakeRolloutController:
         return list(self.cluster.request("GET", self.replica_sets_path)["items"])
 
 
-def test_a_canary_is_aborted_and_not_tried_again(shop: Shop, rollouts: None) -> None:
+def test_rollback_aborts_canary_and_restores_stable_template(shop: Shop, rollouts: None) -> None:
+    # Revision 2 is a canary that receives 20% of traffic.
     controller = FakeRolloutController(shop)
     controller.release(BAD_IMAGE, share=20)
     live = shop.provider.live(shop.access)
@@ -122,30 +123,32 @@ def test_a_canary_is_aborted_and_not_tried_again(shop: Shop, rollouts: None) -> 
     ]
     rollback = shop.plan_call("rollback", deployment="1")
     notes = [text for _, text in shop.provider.settle(shop.access, rollback).notes]
-    assert notes[1:] == ["This step aborts the release of revision 2, which is under way."]
+    assert notes[1:] == ["This step aborts the in-progress rollout of revision 2."]
     before = shop.provider.observe(shop.access, rollback)
     assert before.seen is ObservedState.OTHER
 
+    # The rollback stays in progress until the controller reconciles the abort.
     assert shop.provider.apply(shop.access, rollback, shop.attempt_context).kind is OutcomeKind.RETRY_LATER
     rollout = controller.get_rollout()
     assert rollout["status"]["abort"] is True
     assert rollout["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
     assert shop.provider.verify(shop.access, rollback, shop.attempt_context).proof is VerificationStatus.NOT_YET, (
-        "nobody has noticed it yet"
+        "the controller has not reconciled yet"
     )
     assert shop.provider.observe(shop.access, rollback).in_progress
     controller.reconcile()
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
     assert (
         shop.wait_for_verification(rollback).message
-        == f"All 2 pods of rollout/web run revision 1 ({GOOD_IMAGE}) and are ready."
+        == f"All 2 pods of rollout/web are ready on revision 1 ({GOOD_IMAGE})."
     )
     assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
     assert shop.provider.live(shop.access).reference == "1"
+    # Argo Rollouts removes the canary pods itself.
     old_pods = shop.provider.observe(shop.access, shop.build_call("cut_off_pages", "2"))
     assert (old_pods.seen, old_pods.summary) == (
         ObservedState.DESIRED,
-        "2 pods of revision 2 are left. They get no requests, and Argo Rollouts ends them.",
+        "2 pods remain from revision 2. They receive no traffic, and Argo Rollouts will terminate them.",
     )
     roll_forward = shop.provider.inverse_of(rollback, before)
     assert roll_forward
@@ -162,10 +165,11 @@ def test_rollback_with_workload_ref_skips_canary_steps(shop: Shop, rollouts: Non
     assert shop.provider.apply(shop.access, rollback, shop.attempt_context).kind is OutcomeKind.RETRY_LATER
     deployment = shop.cluster.request("GET", shop.build_path(name="web"))
     assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
+    # The controller treats the restored template as a new canary, so the provider requests a full promotion.
     controller.reconcile(share=20)
     observation = shop.provider.observe(shop.access, rollback)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
-    assert observation.summary.endswith("It goes there step by step.")
+    assert observation.summary.endswith("The rollout is still progressing through its steps.")
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
     assert controller.get_rollout()["status"]["promoteFull"] is True
     verification = shop.provider.verify(shop.access, rollback, shop.attempt_context)
@@ -187,9 +191,7 @@ def test_pause_and_restart_use_rollout_spec_fields(shop: Shop, rollouts: None) -
     assert shop.apply(restart).kind is OutcomeKind.SUCCEEDED
     rollout = controller.get_rollout()
     assert rollout["spec"]["restartAt"].endswith("Z")
-    assert "annotations" not in rollout["spec"]["template"]["metadata"], (
-        "the pods are replaced, and nothing is released"
-    )
+    assert "annotations" not in rollout["spec"]["template"]["metadata"], "a restart must not change the pod template"
     assert shop.provider.verify(shop.access, restart, shop.attempt_context).proof is VerificationStatus.NOT_YET
     controller.reconcile()
     shop.wait_for_verification(restart)

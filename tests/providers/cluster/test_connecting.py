@@ -32,14 +32,14 @@ spec:
 def test_preflight_reports_access_and_revisions(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     assert [(finding.level, finding.message) for finding in shop.provider.check(shop.access)] == [
-        ("ok", "Signed in; deployment/web is there."),
-        ("ok", "The service account may change deployment/web."),
-        ("ok", "deployment/web serves revision 2."),
-        ("ok", "The cluster keeps 1 other revision to go back to."),
+        ("ok", "Authenticated. Found deployment/web."),
+        ("ok", "The service account has permission to update deployment/web."),
+        ("ok", "deployment/web is serving revision 2."),
+        ("ok", "1 other revision available for rollback."),
     ]
     misspelled = replace(shop.access, settings={"namespace": shop.namespace, "workload": "deploy/wbe"})
     assert [finding.message for finding in shop.provider.check(misspelled)] == [
-        f"There is no deployment/wbe in the namespace {shop.namespace}. Look at both names in the connection."
+        f"deployment/wbe not found in namespace {shop.namespace}. Check the workload and namespace in the connection."
     ]
 
 
@@ -69,4 +69,4 @@ def test_in_cluster_config_needs_no_credentials(shop: Shop, tmp_path: Path, monk
     assert shop.provider.signs_in_as_portal(in_cluster)
     assert shop.provider.live(in_cluster).reference == "1"
     explicit_access = ConnectionConfig(shop.cluster.address, shop.access.settings, {"token": "mine"})
-    assert "is not on the public internet" in shop.provider.check(explicit_access)[0].message
+    assert "is not a public host" in shop.provider.check(explicit_access)[0].message

@@ -47,7 +47,7 @@ def test_image_pull_failure_is_reported_and_can_be_rolled_back(shop: Shop, kind:
         return verification.message if "ImagePullBackOff" in verification.message else ""
 
     assert f'Back-off pulling image "{MISSING_IMAGE}"' in eventually(
-        get_pull_error, within=30, description="the pod's own reason"
+        get_pull_error, within=30, description="the image pull error"
     )
     assert shop.provider.live(shop.access).reference == "1", "the old pods still serve"
     rollback = shop.plan_call("rollback", deployment="1")
@@ -58,6 +58,7 @@ def test_image_pull_failure_is_reported_and_can_be_rolled_back(shop: Shop, kind:
 def test_quota_and_admission_policy_errors_are_quoted(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE, replicas=1)
     rollback = shop.plan_call("rollback", deployment="1")
+    # The quota leaves no room for a new pod: the patch succeeds, but the rollout stalls.
     shop.kubectl("create", "quota", "small", "--hard=pods=1")
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
 
@@ -65,10 +66,13 @@ def test_quota_and_admission_policy_errors_are_quoted(shop: Shop) -> None:
         verification = shop.provider.verify(shop.access, rollback, shop.attempt_context)
         return verification.message if "exceeded quota: small" in verification.message else ""
 
-    assert eventually(get_quota_error, within=30, description="the quota").startswith("0 of 1 pods run revision 1")
+    assert eventually(get_quota_error, within=30, description="the quota error").startswith(
+        "0 of 1 pods are ready on revision 1"
+    )
+    # An admission policy rejects the patch itself.
     shop.cluster.kubectl("apply", "--filename=-", stdin=ADMISSION_POLICY.replace("SHOP", shop.namespace))
     promote = shop.plan_call("promote", deployment="2")
-    eventually(lambda: is_policy_enforced(shop), within=30, description="the rule")
+    eventually(lambda: is_policy_enforced(shop), within=30, description="the admission policy")
     outcome = shop.apply(promote)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "No releases on a Friday" in outcome.message
@@ -94,7 +98,7 @@ def test_recreated_workload_does_not_match_approved_plan(shop: Shop) -> None:
     shop.deploy("registry.example/shop/web:9.0.0", BAD_IMAGE)
     outcome = shop.apply(approved)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "is not the one that was approved: it runs registry.example/shop/web:9.0.0 now" in outcome.message
+    assert "has changed since it was approved and now uses registry.example/shop/web:9.0.0" in outcome.message
     assert shop.get_image() == BAD_IMAGE
 
 
@@ -105,7 +109,7 @@ def test_unreachable_cluster_is_never_reported_healthy(shop: Shop) -> None:
     assert shop.provider.observe(unreachable, rollback).seen is ObservedState.UNREADABLE
     assert shop.provider.apply(unreachable, rollback, shop.attempt_context).kind is OutcomeKind.NOT_SENT
     assert shop.provider.verify(unreachable, rollback, shop.attempt_context).proof is VerificationStatus.NOT_YET
-    with pytest.raises(ProviderError, match="could not be reached"):
+    with pytest.raises(ProviderError, match="Could not connect to"):
         shop.provider.live(unreachable)
 
 
@@ -116,13 +120,13 @@ def test_operator_owned_workload_warns_at_plan_time(shop: Shop) -> None:
     notes = shop.provider.settle(shop.access, shop.build_call("rollback", "1")).notes
     assert notes[-1] == (
         "warning",
-        "deployment/web belongs to Shop/main, which may undo this step. Change it there instead.",
+        "deployment/web is owned by Shop/main, which may revert this step. Make the change there instead.",
     )
 
 
 def test_pruned_revision_is_reported(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     assert (
-        "The cluster no longer has revision 7."
+        "Revision 7 is no longer in the cluster's history"
         in shop.provider.observe(shop.access, shop.build_call("rollback", "7")).summary
     )

@@ -13,6 +13,7 @@ RECONCILE = "kustomize.toolkit.fluxcd.io/reconcile"
 
 
 def test_rollback_disables_argo_cd_sync_and_roll_forward_restores_it(shop: Shop, argo: str) -> None:
+    # The workload belongs to an Argo CD application with auto-sync enabled.
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     policy = {"automated": {"selfHeal": True, "prune": True}, "syncOptions": ["CreateNamespace=true"]}
     application = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "spec": {"syncPolicy": policy}}
@@ -27,17 +28,19 @@ def test_rollback_disables_argo_cd_sync_and_roll_forward_restores_it(shop: Shop,
     def get_sync_policy() -> Any:
         return shop.cluster.request("GET", f"{argo}/{shop.namespace}")["spec"]["syncPolicy"]
 
+    # The plan warns, and the rollback disables auto-sync.
     rollback = shop.build_call("rollback", "1")
     notes = [text for level, text in shop.provider.settle(shop.access, rollback).notes if level == "warning"]
     name = f"Argo CD (application {shop.namespace})"
     assert notes == [
-        f"{name} would undo this step, so the step switches that off for deployment/web. Rolling forward ends it."
+        f"{name} would revert this step, so syncing will be suspended for deployment/web until you roll forward."
     ]
     before = shop.provider.observe(shop.access, rollback)
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
     assert get_sync_policy() == {"syncOptions": ["CreateNamespace=true"]}
     assert shop.get_image() == GOOD_IMAGE
-    assert shop.provider.pinned(shop.access), "new releases wait, as after a rollback at any other host"
+    assert shop.provider.pinned(shop.access), "releases are blocked after a rollback"
+    # Rolling forward restores the original sync policy.
     roll_forward = shop.provider.inverse_of(rollback, before)
     assert roll_forward
     assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED
@@ -51,8 +54,8 @@ def test_rollback_suspends_flux_reconciliation(shop: Shop) -> None:
     shop.kubectl("rollout", "undo", "deployment/web")
     rollback = shop.plan_call("rollback", deployment="1")
     observation = shop.provider.observe(shop.access, rollback)
-    assert observation.seen is ObservedState.OTHER, "it is there, and will not stay"
-    assert observation.summary.endswith("Flux (Kustomization shop) may undo that.")
+    assert observation.seen is ObservedState.OTHER, "revision 1 is live, but Flux would revert it"
+    assert observation.summary.endswith("Flux (Kustomization shop) may revert this change.")
     assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
     assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
     assert RECONCILE in shop.kubectl("get", "deployment/web", "--output=json")
@@ -72,4 +75,4 @@ def test_unreadable_argo_application_warns(shop: Shop, mark: tuple[str, str]) ->
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     shop.kubectl(mark[0], "deployment/web", "--field-manager=argocd-controller", mark[1])
     notes = shop.provider.settle(shop.access, shop.build_call("rollback", "1")).notes
-    assert "may undo this step within seconds. Its settings cannot be read from here" in notes[-1][1]
+    assert "may revert this step within seconds. Could not read the application's sync policy" in notes[-1][1]

@@ -88,8 +88,9 @@ def test_rollback_restores_whole_release_and_helm_history(helm_shop: Shop) -> No
     assert {config_map["metadata"]["name"]: config_map.get("data") for config_map in config_maps} == {
         "web": {"theme": "light"}
     }
-    assert shop.provider.live(shop.access).reference == "1", "the third revision is the first once more"
+    assert shop.provider.live(shop.access).reference == "1", "revision 3 is an alias of revision 1"
 
+    # Helm can still upgrade from the history that the portal wrote.
     run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1,banner=Sorry")
     assert get_helm_history(shop)[-1] == (4, "deployed", "Upgrade complete")
     deployments = shop.provider.deployments(shop.access).deployments
@@ -104,4 +105,4 @@ def test_kubectl_drift_from_helm_release_is_reported(helm_shop: Shop) -> None:
     helm_shop.kubectl("set", "image", "deployment/web", "web=registry.example/shop/web:2.30.4")
     live = helm_shop.provider.live(helm_shop.access)
     assert live.reference == "1"
-    assert "while Helm's revision 2 has registry.example/shop/web:2.31.0" in live.source
+    assert "but Helm revision 2 specifies registry.example/shop/web:2.31.0" in live.source

@@ -47,36 +47,38 @@ spec:
 
 
 def upgrade_with(shop: Shop, manifest: str) -> None:
+    """Add the manifest to the chart and upgrade the release."""
     (Path(shop.chart) / "templates/z.yaml").write_text(manifest)
     run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.32.0,banner=Sale")
 
 
-def objects(shop: Shop) -> set[str]:
+def list_object_names(shop: Shop) -> set[str]:
     """Return the names of the claims and ConfigMaps that are not being deleted."""
     items = json.loads(shop.kubectl("get", "persistentvolumeclaims,configmaps", "--output=json"))["items"]
     return {item["metadata"]["name"] for item in items if "deletionTimestamp" not in item["metadata"]}
 
 
-def propose(stage: Scenario, shop: Shop) -> Rollback:
+def propose(scenario: Scenario, shop: Shop) -> Rollback:
     """Connect the release to the portal and propose a rollback to revision 1."""
     connection = ConnectionFactory(
-        organisation=stage.organisation,
+        organisation=scenario.organisation,
         provider="kubernetes",
         base_url=shop.access.base_url,
         settings=shop.access.settings,
         credentials=shop.access.credentials,
     )
     lifecycle.change_environment(
-        stage.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
+        scenario.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
     )
-    (target,) = hosted_releases.import_releases(host_polling.poll_now(stage.environment), ["1"], by=stage.rae)
-    stage.incident.refresh_from_db()
-    stage.waits = True
-    return stage.propose(ONLY_HOSTING, target=target)
+    (target,) = hosted_releases.import_releases(host_polling.poll_now(scenario.environment), ["1"], by=scenario.rae)
+    scenario.incident.refresh_from_db()
+    scenario.waits = True
+    return scenario.propose(ONLY_HOSTING, target=target)
 
 
 @pytest.mark.parametrize("tool", ["helm", "portal"])
 def test_keep_policy_is_read_from_the_live_object(helm_shop: Shop, tool: str) -> None:
+    # PVC name -> its annotations in the chart. The live annotations are changed after the upgrade.
     claims = {"plain": "", "kept-live": "", "kept-in-chart": f"{KEEP}: keep", "no-longer-kept": f"{KEEP}: keep"}
     upgrade_with(helm_shop, "".join(CLAIM % claim for claim in claims.items()))
     helm_shop.kubectl("annotate", "pvc/kept-live", f"{KEEP}=keep")
@@ -86,7 +88,7 @@ def test_keep_policy_is_read_from_the_live_object(helm_shop: Shop, tool: str) ->
         run_helm(helm_shop, "rollback", "shop", "1")
     else:
         assert helm_shop.apply(helm_shop.plan_call("rollback", deployment="1")).kind is OutcomeKind.SUCCEEDED
-    assert objects(helm_shop) == {"web", "kept-live", "kept-in-chart"}
+    assert list_object_names(helm_shop) == {"web", "kept-live", "kept-in-chart"}
 
 
 def test_plan_lists_deletions_and_approvers_must_accept_the_claim(scenario: Scenario, helm_shop: Shop) -> None:
@@ -103,7 +105,7 @@ def test_plan_lists_deletions_and_approvers_must_accept_the_claim(scenario: Scen
             rollback, by=scenario.ava, decision="approve", plan_hash=rollback.plan_hash, confirm=plan["confirm"]
         )
     assert scenario.run(scenario.approve(rollback)).state == "succeeded"
-    assert objects(helm_shop) == {"web", "kept"}
+    assert list_object_names(helm_shop) == {"web", "kept"}
 
 
 def test_keep_policy_changes_after_approval_never_add_a_deletion(helm_shop: Shop) -> None:
@@ -113,7 +115,7 @@ def test_keep_policy_changes_after_approval_never_add_a_deletion(helm_shop: Shop
     helm_shop.kubectl("annotate", "pvc/unlisted", f"{KEEP}-")
 
     outcome = helm_shop.apply(call)
-    assert objects(helm_shop) == {"web", "protected-later", "unlisted"}
+    assert list_object_names(helm_shop) == {"web", "protected-later", "unlisted"}
     assert outcome.evidence["not_deleted"] == [f"PersistentVolumeClaim {helm_shop.namespace}/unlisted"]
 
 
@@ -123,7 +125,7 @@ def test_plan_stored_by_an_earlier_version_deletes_nothing(helm_shop: Shop) -> N
     stored_call = replace(call, parameters={name: call.parameters[name] for name in ("deployment", "template")})
 
     assert helm_shop.apply(stored_call).kind is OutcomeKind.SUCCEEDED
-    assert objects(helm_shop) == {"web", "banner", "uploads"}
+    assert list_object_names(helm_shop) == {"web", "banner", "uploads"}
 
 
 def test_undo_deletes_what_the_rollback_recreated_except_claims(helm_shop: Shop) -> None:
@@ -131,20 +133,24 @@ def test_undo_deletes_what_the_rollback_recreated_except_claims(helm_shop: Shop)
     (Path(helm_shop.chart) / "templates/z.yaml").unlink()
     run_helm(helm_shop, "upgrade", "shop", helm_shop.chart, "--set=tag=2.33.0")
     helm_shop.kubectl("patch", "pvc/uploads", "--type=merge", '--patch={"metadata": {"finalizers": null}}')
+    # Revision 3 is the only one that includes the PVC.
     call = helm_shop.plan_call("rollback", deployment="3")
     undo = helm_shop.provider.inverse_of(call, helm_shop.provider.observe(helm_shop.access, call))
     assert undo
 
     assert helm_shop.apply(call).kind is OutcomeKind.SUCCEEDED
-    assert objects(helm_shop) == {"web", "banner", "uploads"}
+    assert list_object_names(helm_shop) == {"web", "banner", "uploads"}
     assert helm_shop.apply(undo).kind is OutcomeKind.SUCCEEDED
-    assert objects(helm_shop) == {"web", "uploads"}
+    assert list_object_names(helm_shop) == {"web", "uploads"}
 
 
 def test_stateful_set_is_a_loss_only_if_its_claims_are_deleted_with_it(helm_shop: Shop) -> None:
-    for policy, losses in (("Retain", 0), ("Delete", 1)):
+    for policy, expected_loss_count in (("Retain", 0), ("Delete", 1)):
         upgrade_with(helm_shop, STATEFUL_SET % policy)
-        assert len(helm_shop.provider.settle(helm_shop.access, helm_shop.build_call("rollback", "1")).losses) == losses
+        assert (
+            len(helm_shop.provider.settle(helm_shop.access, helm_shop.build_call("rollback", "1")).losses)
+            == expected_loss_count
+        )
 
 
 def test_playbook_cannot_supply_the_deletion_list(helm_shop: Shop) -> None:

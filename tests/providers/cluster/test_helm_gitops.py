@@ -1,4 +1,4 @@
-"""What the plan of a Helm rollback says about Flux and Argo CD is what the step does."""
+"""A Helm rollback handles Flux and Argo CD exactly as its plan describes."""
 
 from __future__ import annotations
 
@@ -62,6 +62,7 @@ def test_rollback_suspends_the_helm_release_and_roll_forward_resumes_it(helm_sho
 
 def test_rollback_is_not_done_while_flux_is_active(helm_shop: Shop, flux: None) -> None:
     path = create_helm_release(helm_shop, helm_shop.namespace)
+    # Revision 2 is already live, so the only remaining work is to suspend Flux.
     call = helm_shop.plan_call("rollback", deployment="2")
 
     assert helm_shop.provider.observe(helm_shop.access, call).seen is ObservedState.OTHER
@@ -70,7 +71,7 @@ def test_rollback_is_not_done_while_flux_is_active(helm_shop: Shop, flux: None) 
     assert len(get_helm_history(helm_shop)) == 2
 
 
-def test_suspension_by_somebody_else_is_left_alone(helm_shop: Shop, flux: None) -> None:
+def test_helm_release_suspended_outside_the_portal_stays_suspended(helm_shop: Shop, flux: None) -> None:
     path = create_helm_release(helm_shop, helm_shop.namespace, suspend=True)
     for action, revision in (("rollback", "1"), ("promote", "2")):
         assert not warnings_about(helm_shop, "Flux", action, revision)
@@ -78,7 +79,9 @@ def test_suspension_by_somebody_else_is_left_alone(helm_shop: Shop, flux: None) 
         assert helm_shop.cluster.request("GET", path)["spec"]["suspend"] is True
 
 
-def test_plan_is_refused_until_the_helm_release_may_be_patched(scenario: Scenario, helm_shop: Shop, flux: None) -> None:
+def test_plan_is_rejected_without_get_and_patch_on_helm_release(
+    scenario: Scenario, helm_shop: Shop, flux: None
+) -> None:
     shop, namespace = helm_shop, f"flux-{helm_shop.namespace}"
     shop.cluster.kubectl("create", "namespace", namespace)
     path = create_helm_release(shop, namespace)
@@ -93,10 +96,11 @@ def test_plan_is_refused_until_the_helm_release_may_be_patched(scenario: Scenari
 
     with pytest.raises(InvalidInputError):
         propose(scenario, shop)
+    # The rollback is rejected until both verbs have been granted.
     for verb in ("get", "patch"):
         assert shop.provider.settle(shop.access, call).refusals
         assert "error" in [finding.level for finding in shop.provider.check(shop.access)]
-        assert shop.apply(call).kind is OutcomeKind.REJECTED, "a plan that was approved earlier"
+        assert shop.apply(call).kind is OutcomeKind.REJECTED, "a previously approved plan is rejected too"
         assert len(get_helm_history(shop)) == 2
         grant(verb)
     assert not shop.provider.settle(shop.access, call).refusals

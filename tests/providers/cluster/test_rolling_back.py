@@ -19,12 +19,10 @@ def test_workload_rolls_back_and_forward(shop: Shop, kind: str) -> None:
     assert shop.get_image() == GOOD_IMAGE
     assert (
         shop.wait_for_verification(rollback).message
-        == f"All 2 pods of {kind.lower()}/web run revision 1 ({GOOD_IMAGE}) and are ready."
+        == f"All 2 pods of {kind.lower()}/web are ready on revision 1 ({GOOD_IMAGE})."
     )
     assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
-    assert shop.provider.live(shop.access).reference == "1", (
-        "the cluster numbers it anew, and it stays the same release"
-    )
+    assert shop.provider.live(shop.access).reference == "1", "a renumbered revision is still the same release"
     roll_forward = shop.provider.inverse_of(rollback, before)
     assert roll_forward
     assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED

@@ -44,7 +44,7 @@ def test_documented_manifests_apply_and_create_pods(cluster: Cluster, kustomize_
         pod_list: list[dict[str, Any]] = cluster.request("GET", f"/api/v1/namespaces/{NAMESPACE}/pods")["items"]
         return pod_list if len(pod_list) == 4 else []
 
-    for pod in eventually(list_pods_if_complete, within=60, description="two pods of each kind"):
+    for pod in eventually(list_pods_if_complete, within=60, description="two web pods and two worker pods"):
         (portal,), (prepare,) = pod["spec"]["containers"], pod["spec"]["initContainers"]
         assert portal["image"].startswith("registry.example.com/rollback-portal:")
         assert "DATABASE_OWNER_URL" not in str(portal)
@@ -52,4 +52,4 @@ def test_documented_manifests_apply_and_create_pods(cluster: Cluster, kustomize_
             for source in container["envFrom"]:
                 ((kind, reference),) = source.items()
                 plural = {"configMapRef": "configmaps", "secretRef": "secrets"}[kind]
-                cluster.request("GET", f"/api/v1/namespaces/{NAMESPACE}/{plural}/{reference['name']}")  # it exists
+                cluster.request("GET", f"/api/v1/namespaces/{NAMESPACE}/{plural}/{reference['name']}")  # raises on 404

@@ -52,7 +52,7 @@ def _broken_images(shop: Shop) -> Iterator[None]:
     del shop.kubelet.broken[CRASHING], shop.kubelet.broken[STARTING]
 
 
-def connect(stage: Scenario, shop: Shop, serve: Serve) -> Deployment:
+def connect(scenario: Scenario, shop: Shop, serve: Serve) -> Deployment:
     """Host the environment in the cluster, and return the serving release, marked as good."""
 
     def report_version(request: RawRequest, connection: socket.socket) -> None:
@@ -64,63 +64,63 @@ def connect(stage: Scenario, shop: Shop, serve: Serve) -> Deployment:
         respond_with(200, {"version": versions[reference]})(request, connection)
 
     connection = ConnectionFactory(
-        organisation=stage.organisation,
+        organisation=scenario.organisation,
         provider="kubernetes",
         base_url=shop.access.base_url,
         settings=shop.access.settings,
         credentials=shop.access.credentials,
     )
     lifecycle.change_environment(
-        stage.environment,
+        scenario.environment,
         by=SYSTEM,
         public_url=serve(report_version).url,
         serving={"path": "/", "json": "version"},
         connections={"hosting": connection},
     )
-    stage.waits = True
-    stage.bad.version = "v0"  # the stage's own release must not share a version with the cluster's
-    stage.bad.save()
+    scenario.waits = True
+    scenario.bad.version = "v0"  # the scenario's own release must not share a version with the cluster's
+    scenario.bad.save()
     serving = eventually(
-        lambda: (live := poll(stage).live) != stage.bad and live, within=30, description="the live release"
+        lambda: (live := poll(scenario).live) != scenario.bad and live, within=30, description="the live release"
     )
-    Incident.objects.filter(pk=stage.incident.pk).update(started_at=timezone.now())
-    return lifecycle.mark_good(serving, by=stage.rae, reason="It works")
+    Incident.objects.filter(pk=scenario.incident.pk).update(started_at=timezone.now())
+    return lifecycle.mark_good(serving, by=scenario.rae, reason="It works")
 
 
-def poll(stage: Scenario) -> Environment:
-    """Read the host as the worker does."""
+def poll(scenario: Scenario) -> Environment:
+    """Poll the hosting provider as the worker does, and return the refreshed environment."""
     Environment.objects.update(next_poll_at=None)
     host_polling.poll_due()
-    stage.incident.refresh_from_db()
-    return stage.incident.environment
+    scenario.incident.refresh_from_db()
+    return scenario.incident.environment
 
 
-def wait_until_stuck(stage: Scenario) -> Deployment:
+def wait_until_stuck(scenario: Scenario) -> Deployment:
     """Return the stuck release, once it is the incident's first suspect."""
 
     def suspect() -> Deployment | None:
-        serving = poll(stage).live
-        first = rank_suspects(stage.incident)[0].deployment
+        serving = poll(scenario).live
+        first = rank_suspects(scenario.incident)[0].deployment
         return first if first.version == "2.32.0" and first != serving else None
 
     return eventually(suspect, within=30, description="the stuck release as the suspect")
 
 
-def propose_default(stage: Scenario, good: Deployment, stuck: Deployment) -> Rollback:
+def propose_default(scenario: Scenario, good: Deployment, stuck: Deployment) -> Rollback:
     """Propose a rollback to the default target, which must be the serving release."""
-    incident = stage.incident
+    incident = scenario.incident
     assert incident.environment.live == good
     assert resolve_target(incident.environment, None, before=incident.started_at) == good
     assert find_rollback_target(incident, stuck).deployment == good
-    rollback = stage.propose(PLAYBOOK, target=good)
+    rollback = scenario.propose(PLAYBOOK, target=good)
     assert rollback.previous == stuck
     return rollback
 
 
-def assert_rolled_back(stage: Scenario, run: Rollback, good: Deployment, stuck: Deployment) -> None:
+def assert_rolled_back(scenario: Scenario, run: Rollback, good: Deployment, stuck: Deployment) -> None:
     """Check that the stuck release counts as rolled back, and the good one does not."""
     assert run.state == "succeeded", [(step.name, step.state, step.message) for step in run.steps.all()]
-    environment = poll(stage)
+    environment = poll(scenario)
     assert (environment.live, environment.desired, environment.stuck_reason) == (good, None, "")
     good.refresh_from_db()
     stuck.refresh_from_db()
@@ -128,7 +128,7 @@ def assert_rolled_back(stage: Scenario, run: Rollback, good: Deployment, stuck: 
     assert not good.rolled_back_by
     assert not evaluate_gate(environment.service, environment, stuck.version).passes
     assert evaluate_gate(environment.service, environment, good.version).passes
-    assert Event.objects.filter(kind="deployment.rollout_stalled", incident_id=stage.incident.pk).count() == 1
+    assert Event.objects.filter(kind="deployment.rollout_stalled", incident_id=scenario.incident.pk).count() == 1
     assert Event.objects.filter(kind="deployment.went_live", subject_id=str(good.pk)).count() == 1
 
 
@@ -140,6 +140,7 @@ def test_crash_looping_release_is_rolled_back(scenario: Scenario, shop: Shop, se
     stuck = wait_until_stuck(scenario)
     rollback = propose_default(scenario, good, stuck)
 
+    # The UI shows the stuck rollout and preselects the serving release.
     client = sign_in(scenario.rae)
     service_page = client.get(reverse("deployments:service", args=[scenario.environment.service.slug]))
     assert f'data-stuck="{stuck.pk}"' in service_page.text
@@ -149,6 +150,7 @@ def test_crash_looping_release_is_rolled_back(scenario: Scenario, shop: Shop, se
     assert not client.get(reverse("rollbacks:detail", args=[rollback.pk])).context["is_stale"]
 
     run = scenario.run(scenario.approve(rollback))
+    # BAD_IMAGE is the healthy release here: it was serving before the crashing one.
     assert shop.get_image() == BAD_IMAGE
     assert_rolled_back(scenario, run, good, stuck)
 
@@ -212,9 +214,9 @@ def test_aborted_argo_rollout_is_rolled_back(scenario: Scenario, shop: Shop, ser
 def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop: Shop, serve: Serve) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     good = connect(scenario, shop, serve)
-    with pytest.raises(InvalidInputError) as refusal:
+    with pytest.raises(InvalidInputError) as exc_info:
         scenario.propose(PLAYBOOK, target=good)
-    assert refusal.value.extra["field"] == "target"
+    assert exc_info.value.extra["field"] == "target"
     shop.kubectl("set", "image", "deployment/web", f"web={STARTING}")
     eventually(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), within=30, description="the starting pod")
     environment = poll(scenario)

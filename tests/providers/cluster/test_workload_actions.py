@@ -9,14 +9,14 @@ from rollback_portal.sdk.contract import ActionCall, ObservedState, OutcomeKind
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 
 
-def test_a_workload_is_scaled_and_scaled_back(shop: Shop) -> None:
+def test_scale_up_is_verified_and_inverse_restores_replica_count(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE)
     scale_up = ActionCall("scale", {"replicas": 4})
     before = shop.provider.observe(shop.access, scale_up)
     assert shop.apply(scale_up).kind is OutcomeKind.SUCCEEDED
     assert (
         shop.wait_for_verification(scale_up).message
-        == "All 4 pods of deployment/web run what it is set to and are ready."
+        == "All 4 pods of deployment/web are ready on the current revision."
     )
     assert shop.provider.inverse_of(scale_up, before) == ActionCall("scale", {"replicas": 2})
 
@@ -63,14 +63,14 @@ def test_edited_config_map_is_restored_and_backed_up(shop: Shop) -> None:
     shop.kubectl("apply", "--filename=-", stdin=json.dumps(settings))
     shop.kubectl("patch", "configmap/web", "--patch", '{"data": {"theme": "dark", "sale": "yes"}}')
     restore = shop.plan_call("put_configuration_back", configuration="configmap/web")
-    assert shop.provider.settle(shop.access, restore).notes[0][1].endswith("It changes: sale, theme.")
+    assert shop.provider.settle(shop.access, restore).notes[0][1].endswith("Changed keys: sale, theme.")
     assert shop.apply(restore).kind is OutcomeKind.SUCCEEDED
     shop.wait_for_verification(restore)
     copies = json.loads(shop.kubectl("get", "configmaps", "--selector=rollback-portal/copy-of=web", "--output=json"))
     assert [config_map["data"] for config_map in copies["items"]] == [{"theme": "dark", "sale": "yes"}]
     second_restore = shop.plan_call("put_configuration_back", configuration="cm/web")
     assert second_restore.parameters["copy"] == copies["items"][0]["metadata"]["name"], (
-        "nothing differs from what was applied"
+        "with no drift from the last applied configuration, the backup is the source"
     )
 
 
@@ -85,7 +85,7 @@ def test_secret_is_restored_from_copy_without_disclosure(shop: Shop) -> None:
         shop.kubectl(*command.split())
     restore = shop.plan_call("put_configuration_back", configuration="secret/web", copy="web-of-october")
     note = shop.provider.settle(shop.access, restore).notes[0][1]
-    assert note == "web gets back the content of web-of-october. It changes: key."
+    assert note == "web will be restored from web-of-october. Changed keys: key."
     assert shop.apply(restore).kind is OutcomeKind.SUCCEEDED
     shop.wait_for_verification(restore)
     copies = json.loads(shop.kubectl("get", "secrets", "--selector=rollback-portal/copy-of=web", "--output=json"))

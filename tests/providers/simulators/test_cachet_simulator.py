@@ -67,6 +67,7 @@ def test_lists_are_paginated_by_fifteen(api: CachetClient) -> None:
     )
     assert first_page["data"][0]["attributes"]["name"] == "N15"
     second_page = api("GET", "/incidents?per_page=15&page=2").json()
+    # 16 new incidents plus the seeded one leave 2 on the second page.
     assert (len(second_page["data"]), second_page["links"]["next"]) == (2, None)
 
 
@@ -74,6 +75,7 @@ def test_anonymous_reads_omit_hidden_incidents(api: CachetClient, simulators: Si
     hidden_id = api("POST", "/incidents", {"name": "Inside", "message": "m", "status": 1}).json()["data"]["id"]
     visitor = CachetClient(simulators, token="")
     assert visitor("GET", "/components").status == 200
+    # New incidents are hidden by default, so only the seeded one is public.
     assert [incident["attributes"]["name"] for incident in visitor("GET", "/incidents").json()["data"]] == [
         "Digests are late"
     ]
@@ -81,7 +83,7 @@ def test_anonymous_reads_omit_hidden_incidents(api: CachetClient, simulators: Si
     assert api("GET", f"/incidents/{hidden_id}").status == 200
 
 
-def test_writing_needs_a_token_and_an_ability(api: CachetClient, simulators: Simulators) -> None:
+def test_write_requires_valid_token_and_matching_ability(api: CachetClient, simulators: Simulators) -> None:
     body = {"name": "New", "message": "Wrong.", "status": 2}
     response = CachetClient(simulators, token="1|nobody")("POST", "/incidents", body)
     assert (response.status, response.json()) == (401, {"message": "Unauthenticated."})

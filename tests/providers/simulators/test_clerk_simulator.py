@@ -22,7 +22,10 @@ def get(simulators: Simulators) -> Get:
 
 
 def test_users_are_counted_and_listed_as_a_bare_array(get: Get) -> None:
-    assert get("/users/count").headers["content-type"] == "application/json", "Clerk's library reads JSON as no other"
+    assert get("/users/count").headers["content-type"] == "application/json", (
+        "the Clerk SDK requires this exact content type"
+    )
+    # The simulator seeds 40 users; the default page size is 10.
     assert get("/users/count").json() == {"object": "total_count", "total_count": 40}
     first_page, second_page = get("/users").json(), get("/users?limit=500&offset=10").json()
     assert (len(first_page), len(second_page)) == (10, 30)
@@ -44,7 +47,7 @@ def test_errors_use_clerk_format(path: str, status: int, code: str, get: Get) ->
     assert response.json()["clerk_trace_id"]
 
 
-def test_an_unknown_key_is_401(get: Get) -> None:
+def test_unknown_key_returns_401(get: Get) -> None:
     assert get("/users/count", key="sk_live_nobody").status == 401
 
 

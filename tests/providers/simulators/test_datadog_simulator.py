@@ -44,7 +44,7 @@ def test_points_are_milliseconds_and_numbers(datadog: Datadog) -> None:
     assert by_five["pointlist"][1][0] - by_five["pointlist"][0][0] == 300_000
 
 
-def test_a_foreign_service_and_an_unknown_metric_have_no_series(datadog: Datadog) -> None:
+def test_unknown_service_or_metric_returns_no_series(datadog: Datadog) -> None:
     assert datadog.query("sum:trace.http.request.hits{service:nobody}").json()["series"] == []
     assert datadog.query("avg:system.cpu.user{*}").json()["series"] == []
     assert len(datadog.query(f"{HITS_QUERY}, {HITS_QUERY.replace('hits', 'errors')}").json()["series"]) == 2
@@ -76,8 +76,9 @@ def test_accepted_event_becomes_visible_later(datadog: Datadog, simulators: Simu
     assert datadog("/api/v1/events", "POST", {"title": "no text"}).status == 400
 
 
-def test_the_monitor_follows_the_site(datadog: Datadog, simulators: Simulators) -> None:
+def test_monitor_state_tracks_site_error_rate(datadog: Datadog, simulators: Simulators) -> None:
     monitor_id = simulators.describe()["datadog"]["objects"]["monitor"]
+    # The simulated site starts with an elevated error rate.
     assert datadog(f"/api/v1/monitor/{monitor_id}").json()["overall_state"] == "Alert"
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0.1, since_minutes=20)
     assert datadog(f"/api/v1/monitor/{monitor_id}").json()["overall_state"] == "OK"

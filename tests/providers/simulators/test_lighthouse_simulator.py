@@ -47,7 +47,7 @@ def test_builds_are_listed_newest_first_and_filtered(server: LighthouseClient) -
     assert [build["hash"] for build in server.list_builds(f"hash={builds[1]['hash']}")] == [builds[1]["hash"]]
 
 
-def test_the_ancestor_is_the_build_before_on_the_base_branch(server: LighthouseClient) -> None:
+def test_ancestor_is_previous_build_on_base_branch(server: LighthouseClient) -> None:
     latest, previous, *_, oldest = server.list_builds()
     path = f"/v1/projects/{PROJECT}/builds"
     assert server("GET", f"{path}/{latest['id']}/ancestor").json()["id"] == previous["id"]
@@ -69,13 +69,14 @@ def test_statistics_have_medians_by_page(server: LighthouseClient, simulators: S
     assert "category_performance_average" in {statistic["name"] for statistic in server("GET", path).json()}
 
 
-def test_a_build_is_uploaded_and_sealed(server: LighthouseClient) -> None:
+def test_uploaded_build_has_statistics_once_sealed(server: LighthouseClient) -> None:
     token = {"token": "build-token-motion-mavericks"}
     assert server("POST", "/v1/projects/lookup", token).json()["id"] == PROJECT
     assert server("POST", "/v1/projects/lookup", {"token": "nobody"}).status == 404
     path = f"/v1/projects/{PROJECT}/builds"
     build_body = {"hash": "f" * 40, "branch": "main", "lifecycle": "unsealed", "commitMessage": "x"}
     build = server("POST", path, build_body).json()
+    # Duplicate builds are rejected, and so is sealing a build that has no runs.
     assert server("POST", path, build_body).status == 422
     assert server("PUT", f"{path}/{build['id']}/lifecycle", "sealed").status == 422
     report = json.dumps({"categories": {"performance": {"score": 0.88}}})
@@ -86,6 +87,7 @@ def test_a_build_is_uploaded_and_sealed(server: LighthouseClient) -> None:
     assert {"category_performance_median": 0.88}.items() <= {
         statistic["name"]: statistic["value"] for statistic in statistics
     }.items()
+    # -1 marks a category that is missing from the report.
     assert {statistic["value"] for statistic in statistics if statistic["name"] == "category_seo_median"} == {-1}
 
 
@@ -93,5 +95,6 @@ def test_password_protects_all_but_health_endpoint(server: LighthouseClient, sim
     simulators.update_settings("lighthouse", password="open sesame")
     response = server("GET", "/version")
     assert (response.status, response.headers["www-authenticate"]) == (401, "Basic")
+    # The header encodes "lhci:open sesame".
     assert server("GET", "/version", Authorization="Basic bGhjaTpvcGVuIHNlc2FtZQ==").body == b"0.15.1"
     assert server("GET", "/healthz").body == b"healthy"

@@ -51,6 +51,7 @@ def test_issue_is_created_and_read_with_sdk_queries(linear: Linear) -> None:
     assert (payload["success"], payload["issue"]) == (True, {"id": ISSUE_ID})
     query = "query issue($id: String!) { issue(id: $id) { ...Issue } }\n" + ISSUE_FRAGMENTS
     by_id = linear(query, id=ISSUE_ID).json()["data"]["issue"]
+    # The seeded issues end at MOT-12, and identifiers are case-insensitive.
     assert by_id == linear(query, id="mot-13").json()["data"]["issue"]
     assert (by_id["identifier"], by_id["reactions"], by_id["assignee"]) == ("MOT-13", [], None)
     assert by_id["sharedAccess"]["sharedWithUsers"] == []
@@ -59,6 +60,7 @@ def test_issue_is_created_and_read_with_sdk_queries(linear: Linear) -> None:
 def test_issue_id_must_be_unique_uuid4(linear: Linear, simulators: Simulators) -> None:
     linear.create_issue(id=ISSUE_ID)
     assert get_error(linear.create_issue(id=ISSUE_ID)) == (200, "invalid input")
+    # A version 1 UUID.
     assert get_error(linear.create_issue(id="6a5c0d10-c0da-15b6-ad5d-a10a0a5f9896")) == (200, "invalid input")
     assert len(simulators.effects("linear")) == 1
 

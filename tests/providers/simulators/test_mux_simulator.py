@@ -33,10 +33,10 @@ def test_assets_are_listed_newest_first_with_a_cursor(get: Get) -> None:
     assert ([asset["id"] for asset in second_page["data"]], second_page["next_cursor"]) == (["MOTIONMAReady"], None)
 
 
-def test_an_asset_has_tracks_only_when_it_is_ready(get: Get, simulators: Simulators) -> None:
+def test_asset_has_tracks_only_when_ready(get: Get, simulators: Simulators) -> None:
     before = get("/assets/MOTIONMAPreparing").json()["data"]
     assert (before["status"], before["progress"]["state"], "tracks" in before) == ("preparing", "transcoding", False)
-    simulators.advance(601)
+    simulators.advance(601)  # the seeded asset takes 10 minutes to transcode
     after = get("/assets/MOTIONMAPreparing").json()["data"]
     assert (after["status"], after["duration"], "tracks" in after) == ("ready", 61.25, True)
     assert get("/assets/MOTIONMAErrored").json()["data"]["errors"]["messages"]
@@ -58,7 +58,7 @@ def test_playback_id_lookup_returns_owner_and_policy(get: Get) -> None:
 
 
 @pytest.mark.parametrize("credentials", ["", "nobody:knows", "mux-token-motion-mavericks:wrong"])
-def test_a_wrong_token_is_401(credentials: str, simulators: Simulators) -> None:
+def test_invalid_token_returns_401(credentials: str, simulators: Simulators) -> None:
     response = send_request(f"{simulators.get_url('mux')}/video/v1/assets", headers=build_basic_auth(credentials))
     assert (response.status, response.json()["error"]["type"]) == (401, "unauthorized")
 

@@ -11,7 +11,7 @@ def pagerduty(simulators: Simulators) -> PagerDuty:
     return PagerDuty(simulators)
 
 
-def test_an_incident_is_open_at_the_start(pagerduty: PagerDuty) -> None:
+def test_seeded_incident_is_open(pagerduty: PagerDuty) -> None:
     (incident,) = pagerduty.list_incidents("statuses[]=triggered&statuses[]=acknowledged")
     assert incident["id"] == pagerduty.open_incident
     assert "Share links" in incident["title"]
@@ -78,7 +78,7 @@ def test_dedup_key_opens_new_incident_only_after_resolve(pagerduty: PagerDuty, s
 def test_resolve_for_unknown_key_is_accepted_and_dropped(pagerduty: PagerDuty, simulators: Simulators) -> None:
     assert pagerduty.send_event("resolve", "never-opened").status == 202
     simulators.advance(1)
-    assert len(pagerduty.list_incidents()) == 1
+    assert len(pagerduty.list_incidents()) == 1  # only the seeded incident
 
 
 def test_malformed_event_returns_400_with_reasons(pagerduty: PagerDuty) -> None:
@@ -87,7 +87,7 @@ def test_malformed_event_returns_400_with_reasons(pagerduty: PagerDuty) -> None:
     assert response.json()["errors"] == ["'payload.summary' is missing or blank"]
 
 
-def test_responders_need_an_ability_of_the_plan(pagerduty: PagerDuty, simulators: Simulators) -> None:
+def test_responder_request_requires_account_ability(pagerduty: PagerDuty, simulators: Simulators) -> None:
     path = f"/incidents/{pagerduty.open_incident}/responder_requests"
     assert pagerduty("POST", path, {"message": "Help"}).status == 200
     simulators.update_settings("pagerduty", abilities=["teams"])

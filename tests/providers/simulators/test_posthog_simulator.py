@@ -102,7 +102,7 @@ def test_private_api_enforces_scopes_and_rejects_project_token(posthog: PostHog,
     simulators.update_settings("posthog", scopes=["query:read"])
     response = posthog(f"{posthog.project}/annotations/")
     assert (response.status, "annotation:read" in response.json()["detail"]) == (403, True)
-    assert posthog("/api/projects/41002/").status == 403
+    assert posthog("/api/projects/41002/").status == 403  # another organisation's project
     posthog.key = posthog.token
     response = posthog(f"{posthog.project}/annotations/")
     assert (response.status, response.json()["code"]) == (401, "authentication_failed")

@@ -66,7 +66,7 @@ def test_unevaluable_query_returns_422(prometheus: Prometheus) -> None:
     assert prometheus(f"/api/v1/query?query={quote(text)}").status == 422
 
 
-def test_a_range_has_a_value_at_each_step(prometheus: Prometheus) -> None:
+def test_range_query_returns_one_value_per_step(prometheus: Prometheus) -> None:
     (series,) = prometheus(f"/api/v1/query_range?query={quote(TOTAL_QUERY)}&start=100000&end=100300&step=60").json()[
         "data"
     ]["result"]

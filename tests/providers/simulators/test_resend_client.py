@@ -43,7 +43,7 @@ def test_email_to_bounce_recipient_bounces(resend_simulator: Simulators) -> None
     assert resend.Emails.get(email_id)["last_event"] == "bounced"
 
 
-def test_a_batch_is_all_or_nothing_unless_it_is_permissive(resend_simulator: Simulators) -> None:
+def test_batch_is_atomic_unless_validation_is_permissive(resend_simulator: Simulators) -> None:
     emails = [build_email(), build_email("nobody")]
     with raises_resend_error() as exc_info:
         resend.Batch.send(emails)
@@ -61,14 +61,14 @@ def test_idempotency_key_deduplicates_sends(resend_simulator: Simulators) -> Non
     with raises_resend_error() as exc_info:
         resend.Emails.send(build_email(subject="Other"), IDEMPOTENCY_OPTIONS)
     assert (exc_info.value.code, exc_info.value.error_type) == (409, "invalid_idempotent_request")
-    resend_simulator.advance(24 * 3600 + 1)
+    resend_simulator.advance(24 * 3600 + 1)  # idempotency keys expire after 24 hours
     assert resend.Emails.send(build_email(), IDEMPOTENCY_OPTIONS)["id"] != first_id
 
 
 def test_emails_are_paginated_newest_first(resend_simulator: Simulators) -> None:
     email_ids = [resend.Emails.send(build_email(subject=str(number)))["id"] for number in range(3)]
     page = resend.Emails.list({"limit": 2})
-    assert ([email["id"] for email in page["data"]], page["has_more"]) == (email_ids[:0:-1], True)
+    assert ([email["id"] for email in page["data"]], page["has_more"]) == ([email_ids[2], email_ids[1]], True)
     next_page = resend.Emails.list({"limit": 2, "after": email_ids[1]})
     assert ([email["id"] for email in next_page["data"]], next_page["has_more"]) == ([email_ids[0]], False)
 
@@ -139,6 +139,6 @@ def test_missing_key_returns_401(simulators: Simulators) -> None:
     )
 
 
-def test_a_webhook_gets_a_secret(resend_simulator: Simulators) -> None:
+def test_created_webhook_has_signing_secret(resend_simulator: Simulators) -> None:
     webhook = resend.Webhooks.create({"endpoint": "https://portal.example/hooks", "events": ["email.delivered"]})
     assert webhook["signing_secret"].startswith("whsec_")

@@ -40,6 +40,7 @@ def test_duplicate_deploys_are_not_deduplicated(sentry: Sentry) -> None:
     path = f"{ORGANISATION}/releases/portal%402.30.4/deploys/"
     for _ in range(2):
         assert sentry(path, "POST", {"environment": "production", "name": "d1"}).status == 201
+    # The unnamed deploy is seeded.
     assert [deploy["name"] for deploy in sentry(path).json()] == ["d1", "d1", None]
     assert sentry(path, "POST", {"name": "d1"}).status == 400
 
@@ -49,7 +50,7 @@ def test_list_is_paginated_by_cursor(sentry: Sentry) -> None:
     assert 'rel="next"; results="true"; cursor="0:4:0"' in first_page.headers["link"]
     last_page = sentry(f"{ORGANISATION}/releases/?per_page=4&cursor=0:4:0")
     assert 'rel="next"; results="false"' in last_page.headers["link"]
-    assert len(first_page.json()) + len(last_page.json()) == 6
+    assert len(first_page.json()) + len(last_page.json()) == 6  # all seeded releases
 
 
 def test_latest_buckets_are_incomplete_and_times_are_milliseconds(sentry: Sentry) -> None:
@@ -76,11 +77,12 @@ def test_dropped_events_are_reported_by_outcome(sentry: Sentry, simulators: Simu
     assert [group["by"]["outcome"] for group in sentry(path).json()["groups"]] == ["accepted", "rate_limited"]
 
 
-def test_errors_that_an_application_sends_are_counted(sentry: Sentry, simulators: Simulators) -> None:
+def test_ingested_error_events_are_counted(sentry: Sentry, simulators: Simulators) -> None:
     objects = simulators.describe()["sentry"]["objects"]
     path = f"{sentry.base}/api/{objects['project_number']}/envelope/"
     event = b'{"event_id":"9ec79c33ec9942ab8353589fcb2e04dc"}\n{"type":"event","length":17}\n{"message":"boom"}'
     headers = {"X-Sentry-Auth": f"Sentry sentry_version=7, sentry_key={objects['public_key']}"}
+    # Remove the simulated site's own errors, so that only the two events sent here are counted.
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
     for body, request_headers in ((event, headers), (gzip.compress(event), {**headers, "Content-Encoding": "gzip"})):
         assert send_request(path, "POST", headers=request_headers, body=body).json() == {

@@ -31,7 +31,7 @@ def test_auth_test_identifies_bot(client: WebClient) -> None:
     assert client.users_info(user=identity["user_id"])["user"]["is_bot"] is True
 
 
-def test_a_message_is_posted_by_name_and_found_by_its_marker(client: WebClient, incidents_channel: str) -> None:
+def test_post_by_channel_name_stores_metadata(client: WebClient, incidents_channel: str) -> None:
     posted = client.chat_postMessage(channel="#incidents", text="Rollback initiated", metadata=MARKER)
     assert posted["channel"] == incidents_channel
     with_metadata = client.conversations_history(channel=incidents_channel, include_all_metadata=True)["messages"]
@@ -39,7 +39,7 @@ def test_a_message_is_posted_by_name_and_found_by_its_marker(client: WebClient, 
     assert "metadata" not in client.conversations_history(channel=incidents_channel)["messages"][0]
 
 
-def test_a_message_is_changed_in_place(client: WebClient, incidents_channel: str) -> None:
+def test_chat_update_edits_message_in_place(client: WebClient, incidents_channel: str) -> None:
     posted = client.chat_postMessage(channel=incidents_channel, text="Waiting for approval")
     blocks = [{"type": "section", "text": {"type": "mrkdwn", "text": "*Approved*"}}]
     client.chat_update(channel=incidents_channel, ts=posted["ts"], text="Approved", blocks=blocks)
@@ -73,13 +73,13 @@ def test_replies_appear_only_in_thread(client: WebClient, incidents_channel: str
         ("incidents", "", "no_text"),
     ],
 )
-def test_an_error_is_http_200_with_ok_false(client: WebClient, channel: str, text: str, error: str) -> None:
+def test_api_error_is_http_200_with_ok_false(client: WebClient, channel: str, text: str, error: str) -> None:
     with pytest.raises(SlackApiError) as exc_info:
         client.chat_postMessage(channel=channel, text=text)
     assert (exc_info.value.response.status_code, exc_info.value.response["error"]) == (200, error)
 
 
-def test_an_archived_channel_and_a_missing_scope_are_refused(client: WebClient, simulators: Simulators) -> None:
+def test_post_fails_for_archived_channel_or_missing_scope(client: WebClient, simulators: Simulators) -> None:
     simulators.run_action("slack", "archive", organisation="motion-mavericks", channel="incidents")
     with pytest.raises(SlackApiError, match="is_archived"):
         client.chat_postMessage(channel="incidents", text="hi")
@@ -89,7 +89,7 @@ def test_an_archived_channel_and_a_missing_scope_are_refused(client: WebClient, 
     assert exc_info.value.response["needed"] == "chat:write"
 
 
-def test_the_bot_joins_and_then_may_write(client: WebClient) -> None:
+def test_bot_can_post_after_joining_channel(client: WebClient) -> None:
     channels = {c["name"]: c for c in client.conversations_list()["channels"]}
     client.conversations_join(channel=channels["random"]["id"])
     assert client.conversations_info(channel=channels["random"]["id"])["channel"]["is_member"] is True

@@ -51,6 +51,7 @@ def test_editing_update_or_deleting_incident_sends_no_email(page: StatuspageClie
     assert page("DELETE", f"/incidents/{incident['id']}").status == 200
     assert page("GET", f"/incidents/{incident['id']}").status == 404
     assert page("POST", "/incidents", {"incident": {"name": "Down again"}}).json()["id"] != incident["id"]
+    # One email for each of the two created incidents; none for the edit or the deletion.
     assert simulators.run_action("statuspage", "look", organisation="motion-mavericks")["mails"] == 2
 
 
@@ -110,7 +111,7 @@ def test_lists_are_paged_and_searched(page: StatuspageClient) -> None:
     assert names == ["Down 2", "Down 1"]
     assert [entry["name"] for entry in page("GET", "/incidents?limit=2&page=2").json()] == [
         "Down 0",
-        "Digests are late",
+        "Digests are late",  # seeded
     ]
     assert [entry["name"] for entry in page("GET", "/incidents?q=digests").json()] == ["Digests are late"]
     assert len(page("GET", "/incidents/unresolved?per_page=3").json()) == 3
@@ -133,7 +134,7 @@ def test_rate_limit_is_420_or_429(status: int, page: StatuspageClient, simulator
     assert page("GET", "").status == 200
 
 
-def test_only_the_owner_sees_a_page(page: StatuspageClient, simulators: Simulators) -> None:
+def test_page_requires_its_owners_api_key(page: StatuspageClient, simulators: Simulators) -> None:
     assert send_request(page.base).status == 401
     assert send_request(page.base, headers={"Authorization": f"Bearer {KEY}"}).status == 401
     assert send_request(f"{page.base}?api_key={KEY}").status == 200
