@@ -13,42 +13,42 @@ from tests.benchmarks.stack import BenchmarkStack, benchmark_stack
 Args = argparse.Namespace
 
 
-def _run_steps(ready: BenchmarkStack, args: Args) -> None:
+def _run_steps(stack: BenchmarkStack, args: Args) -> None:
     from tests.benchmarks import steps
 
-    print(steps.format_table(steps.measure(ready, args.steps or 30, args.rounds)))
+    print(steps.format_table(steps.measure(stack, args.steps or 30, args.rounds)))
 
 
-def _run_profile(ready: BenchmarkStack, args: Args) -> None:
-    subprocess.run([sys.executable, "-m", "tests.benchmarks.cost"], env=ready.env, check=True)
+def _run_profile(stack: BenchmarkStack, args: Args) -> None:
+    subprocess.run([sys.executable, "-m", "tests.benchmarks.cost"], env=stack.env, check=True)
 
 
-def _run_approval(ready: BenchmarkStack, args: Args) -> None:
+def _run_approval(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import approval
 
-    print(approval.format_table(approval.measure(ready, args.rollbacks or 40)))
+    print(approval.format_table(approval.measure(stack, args.rollbacks or 40)))
 
 
-def _run_freeze(ready: BenchmarkStack, args: Args) -> None:
+def _run_freeze(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import freezing
 
-    print(freezing.format_table(freezing.measure(ready, args.rollbacks or 12)))
+    print(freezing.format_table(freezing.measure(stack, args.rollbacks or 12)))
 
 
-def _run_hundred(ready: BenchmarkStack, args: Args) -> None:
+def _run_hundred(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import hundred
 
-    print(hundred.format_table(hundred.measure(ready, args.rollbacks or 100, args.steps or 10, args.action)))
+    print(hundred.format_table(hundred.measure(stack, args.rollbacks or 100, args.steps or 10, args.action)))
 
 
-def _run_crowd(ready: BenchmarkStack, args: Args) -> None:
+def _run_crowd(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import crowd
 
-    print(crowd.format_table(crowd.measure(ready, args.readers, 5)))
+    print(crowd.format_table(crowd.measure(stack, args.readers, 5)))
 
 
 BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
@@ -75,11 +75,13 @@ def main() -> None:
     """Run the selected benchmark."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
     parser.add_argument("what", choices=[*BENCHMARKS, "all"])
-    parser.add_argument("--steps", type=int, help="steps of each rollback")
-    parser.add_argument("--rounds", type=int, default=15, help="runs of each contestant of `steps`")
-    parser.add_argument("--rollbacks", type=int, help="how many rollbacks")
-    parser.add_argument("--readers", type=int, default=1000, help="`crowd`: how many watch")
-    parser.add_argument("--action", default="second", help="`hundred`: nothing, or second (a provider that takes one)")
+    parser.add_argument("--steps", type=int, help="steps per rollback")
+    parser.add_argument("--rounds", type=int, default=15, help="`steps`: runs per implementation")
+    parser.add_argument("--rollbacks", type=int, help="number of rollbacks")
+    parser.add_argument("--readers", type=int, default=1000, help="`crowd`: number of concurrent readers")
+    parser.add_argument(
+        "--action", default="second", help='`hundred`: "nothing" (no-op) or "second" (a one-second provider call)'
+    )
     args = parser.parse_args()
     if args.what == "all":
         for name in ("steps", "approve", "freeze", "hundred", "crowd"):
@@ -89,7 +91,7 @@ def main() -> None:
         print(f"\n{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, Postgres with fsync on", flush=True)
         BENCHMARKS[args.what](stack, args)
         if log_errors := stack.list_log_errors():
-            print(f"{len(log_errors)} complaints in the logs; the first: {log_errors[0]}")
+            print(f"{len(log_errors)} errors in the logs. First: {log_errors[0]}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Approve → first provider call: from the commit of the last vote to the arrival at the simulated provider."""
+"""Measures the latency from the commit of the last approval to the first call that the simulated provider receives."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WARMUP_RUNS = 2
 
 
 def measure(stack: BenchmarkStack, rollbacks: int, workers: int = 2) -> dict[str, list[float]]:
-    """Return the seconds of each rollback, with the broker up and with the broker killed for good."""
+    """Return each rollback's latency in seconds, first with the broker up and then with the broker killed."""
     with run() as simulators:
         start_workers(stack, workers)
         team = Team.make()

@@ -1,6 +1,6 @@
-"""Two Celery tasks that do nothing, over the product's transport: `celery -A tests.benchmarks.bare_celery worker`.
+"""Two no-op Celery tasks that use the product's broker settings, without Django or the poller.
 
-Only the transport is the product's: no Django, no poll.
+Run with `celery -A tests.benchmarks.bare_celery worker`.
 """
 
 import os
@@ -11,7 +11,7 @@ from celery import Celery, shared_task, signals
 from rollback_portal import celery, settings
 
 signals.worker_init.disconnect(celery.start_polling)
-os.environ.pop("DJANGO_SETTINGS_MODULE", None)  # with it Celery would set up Django, and look after it between tasks
+os.environ.pop("DJANGO_SETTINGS_MODULE", None)  # otherwise Celery sets up Django and runs its hooks between tasks
 
 app = Celery("bare")
 app.conf.update(

@@ -29,11 +29,11 @@ Run = Callable[[int], Stopwatch]
 
 
 def make_engine_runner() -> Run:
-    """The product: an approved rollback, advanced as a worker does. Planning and approval are not part of the time."""
+    """The engine: advance an approved rollback as a worker does. Planning and approval are not timed."""
     import django
 
     django.setup()
-    from apps.rollbacks.engine import loop as product
+    from apps.rollbacks.engine import loop
     from tests.benchmarks import noop
     from tests.benchmarks.world import Team
 
@@ -47,7 +47,7 @@ def make_engine_runner() -> Run:
         team.approve(rollback)
         with Stopwatch() as timer:
             while rollback.state not in {"succeeded", "failed", "needs_operator"}:
-                product.advance(rollback.pk)
+                loop.advance(rollback.pk)
                 rollback.refresh_from_db(fields=["state"])
         assert rollback.state == "succeeded", rollback.state
         assert rollback.attempts.filter(state="succeeded").count() == steps
@@ -70,7 +70,7 @@ def make_dbos_runner(parts: int = 1) -> Run:
             "system_database_url": os.environ["BENCH_OWNER_URL"].replace("postgresql:", "postgresql+psycopg:"),
             "log_level": "ERROR",
             "run_admin_server": False,
-            "use_listen_notify": False,  # sharing a database, it would be woken by each of our events
+            "use_listen_notify": False,  # the database is shared, so portal events would wake DBOS
         }
     )
 
@@ -108,7 +108,7 @@ def make_celery_runner() -> Run:
             assert redis_client.blpop([name], timeout=60), "the chain did not end within a minute"
         return timer
 
-    run(2)  # the worker is there
+    run(2)  # wait for the worker to start
     return run
 
 
@@ -148,7 +148,7 @@ def main(name: str) -> None:
         timer = run(int(step_count))
         print(timer.wall, timer.own, file=output, flush=True)
     output.flush()
-    os._exit(0)  # their threads need not be waited for
+    os._exit(0)  # do not wait for background threads
 
 
 if __name__ == "__main__":

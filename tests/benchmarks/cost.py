@@ -1,7 +1,7 @@
-"""Where a step's time goes: statements, transactions and commits by phase of the engine, and Python's own profile.
+"""Profiles a step: SQL statements, transactions and commits per engine phase, and a Python profile.
 
-`python -m tests.benchmarks profile` prints it. A phase is the innermost function of apps/rollbacks that asked or wrote;
-what it sends without waiting costs it only the sending.
+Run with `python -m tests.benchmarks profile`. A phase is the innermost function in apps/rollbacks that ran the
+statement. For pipelined statements, only the time to send them is counted.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ class QueryProfiler:
         self.commits: Counter[str] = Counter()
         self.seconds: defaultdict[str, float] = defaultdict(float)
         self.commit_seconds: defaultdict[str, float] = defaultdict(float)
-        self.rules_seconds: defaultdict[str, float] = defaultdict(float)  # triggers that wait for the commit
+        self.rules_seconds: defaultdict[str, float] = defaultdict(float)  # deferred triggers
         self.texts: Counter[str] = Counter()
         self.text_seconds: defaultdict[str, float] = defaultdict(float)
 
     def __call__(self, execute: Callable[..., Any], sql: str, *args: Any) -> Any:
-        """Time one statement; one outside a transaction that writes is a commit too."""
+        """Time one statement. A write outside a transaction also counts as a commit."""
         phase, started_at = _get_current_phase(), time.perf_counter()
         try:
             return execute(sql, *args)
@@ -57,7 +57,7 @@ class QueryProfiler:
         """Count statements and commits in the block."""
         commit = connection._commit
 
-        def timed() -> None:
+        def timed_commit() -> None:
             phase, started_at = _get_current_phase(), time.perf_counter()
             connection.connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
             constraints_checked_at = time.perf_counter()
@@ -68,17 +68,17 @@ class QueryProfiler:
 
         send = TransactionPipeline.send
 
-        def sent(post: TransactionPipeline, first: Statement, batch: Batch, *args: Any) -> None:
+        def timed_send(pipeline: TransactionPipeline, first: Statement, batch: Batch, *args: Any) -> None:
             phase, started_at = _get_current_phase(), time.perf_counter()
-            send(post, first, batch, *args)
+            send(pipeline, first, batch, *args)
             texts = [first[0], *(sql for sql, _ in batch.iter_statements())]
             self.statements[phase] += len(texts)
             self.texts.update(map(_abbreviate_sql, texts))
             self.seconds[phase] += time.perf_counter() - started_at
             self.commits[phase] += 1
 
-        connection._commit = timed
-        TransactionPipeline.send = sent  # type: ignore[method-assign]
+        connection._commit = timed_commit
+        TransactionPipeline.send = timed_send  # type: ignore[method-assign]
         try:
             with connection.execute_wrapper(self):
                 yield
@@ -88,7 +88,7 @@ class QueryProfiler:
 
     def format_table(self, steps: int) -> str:
         """Format the per-step metrics as Markdown tables."""
-        lines = ["| phase | statements | ms | commits | their rules, ms | ms |", "|---|---|---|---|---|---|"]
+        lines = ["| phase | statements | ms | commits | deferred triggers, ms | ms |", "|---|---|---|---|---|---|"]
         for phase in sorted({*self.statements, *self.commits}, key=lambda entry: -self.seconds[entry]):
             metrics = [self.statements[phase], self.seconds[phase] * 1000, self.commits[phase]]
             metrics += [self.rules_seconds[phase] * 1000, self.commit_seconds[phase] * 1000]
@@ -161,11 +161,10 @@ def main() -> None:
     python_cpu, postgres_cpu = time.process_time(), _get_postgres_cpu_seconds()
     for rollback in rollbacks:
         loop.advance(rollback.pk)
-    python_cpu, postgres_cpu = (
-        (time.process_time() - python_cpu) * 200 / STEPS,
-        (_get_postgres_cpu_seconds() - postgres_cpu) * 200 / STEPS,
-    )
-    print(f"processor time per step: {python_cpu:.1f} ms ours, {postgres_cpu:.1f} ms Postgres'")
+    ms_per_step = 1000 / (len(rollbacks) * STEPS)
+    python_cpu = (time.process_time() - python_cpu) * ms_per_step
+    postgres_cpu = (_get_postgres_cpu_seconds() - postgres_cpu) * ms_per_step
+    print(f"CPU time per step: {python_cpu:.1f} ms in Python, {postgres_cpu:.1f} ms in Postgres")
     rollback, cost = create_approved_rollback(), QueryProfiler()
     started_at = time.perf_counter()
     with cost.counting():

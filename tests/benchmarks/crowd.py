@@ -29,12 +29,12 @@ from tests.benchmarks.stack import BenchmarkStack
 from tests.incidents.factories import IncidentFactory
 
 PORT, NCHAN_PORT = 18473, 18474
-SETTLE_SECONDS = 1.0  # seconds between two updates, so that each meets a calm web process
+SETTLE_SECONDS = 1.0  # pause between updates, so that the web process is idle for each
 
 
 @dataclass
 class FanOutMetrics:
-    """Seconds; each round has one list with a figure per reader."""
+    """Latencies in seconds. Each round is a list with one value per reader."""
 
     from_commit: list[list[float]]
     from_ready: list[list[float]]
@@ -46,7 +46,7 @@ class FanOutMetrics:
 
 
 class ReaderProcess:
-    """The readers' process."""
+    """A subprocess that holds all the stream readers."""
 
     def __init__(self, port: int, path: str, count: int) -> None:
         command = [sys.executable, "-m", "tests.benchmarks.crowd_readers", str(port), path, str(count)]
@@ -94,17 +94,17 @@ def measure(stack: BenchmarkStack, readers: int, rounds: int) -> FanOutMetrics:
     link = shared_links.create_link(incident, by=rae, audience="public")
     link_token = shared_links.get_token(link)
     crowd = ReaderProcess(PORT, f"/s/{link_token}/stream?as=page", readers)
-    assert len(crowd.waits) == readers, f"only {len(crowd.waits)} of {readers} came in"
+    assert len(crowd.waits) == readers, f"only {len(crowd.waits)} of {readers} readers connected"
     from_commit, from_ready = [], []
     for number in range(rounds):
-        committed_at, ready_at, received_times = _publish_update(crowd, incident, rae, frame_log, f"told-{number}")
-        assert len(received_times) == readers, f"{readers - len(received_times)} never heard of it"
+        committed_at, ready_at, received_times = _publish_update(crowd, incident, rae, frame_log, f"update-{number}")
+        assert len(received_times) == readers, f"{readers - len(received_times)} readers missed the update"
         from_commit.append([received_at - committed_at for received_at in received_times])
         from_ready.append([received_at - ready_at for received_at in received_times])
     connections, megabytes = _count_db_connections() - baseline_connections, _get_pss_megabytes(stack.pid("web"))
     storm = crowd.reconnect_all()
     crowd.stop()
-    assert len(storm) == readers, f"{readers - len(storm)} did not come back"
+    assert len(storm) == readers, f"{readers - len(storm)} readers did not reconnect"
     render = RENDERERS[NEWEST_FIRST].render
     assert render
     body = render(str(incident.pk), "public").encode()
@@ -123,7 +123,7 @@ def _start_web_server(stack: BenchmarkStack, frame_log: Path) -> None:
 
 def _is_healthy() -> bool:
     try:
-        with urlopen(f"http://127.0.0.1:{PORT}/healthz", timeout=2) as response:  # our own
+        with urlopen(f"http://127.0.0.1:{PORT}/healthz", timeout=2) as response:
             return bool(response.status == 200)
     except OSError:
         return False
@@ -132,7 +132,7 @@ def _is_healthy() -> bool:
 def _publish_update(
     crowd: ReaderProcess, incident: Any, by: Any, frame_log: Path, marker: str
 ) -> tuple[float, float, list[float]]:
-    time.sleep(SETTLE_SECONDS)  # between two updates people write, and the web process is calm
+    time.sleep(SETTLE_SECONDS)  # let the web process become idle
     crowd.expect(marker)
     before = len(frame_log.read_text().splitlines())
     post_update(incident, by=by, audience="public", text=f"We are looking into it: {marker}.")
@@ -150,10 +150,10 @@ def _measure_nchan(stack: BenchmarkStack, body: bytes, readers: int, rounds: int
         fan_out.publish(NCHAN_PORT, message("first"))
         crowd = ReaderProcess(NCHAN_PORT, "/sub", readers)
         for number in range(rounds):
-            time.sleep(SETTLE_SECONDS)  # as above
-            crowd.expect(f"told-{number}")
+            time.sleep(SETTLE_SECONDS)  # same pause as for the portal
+            crowd.expect(f"update-{number}")
             published_at = time.time()
-            fan_out.publish(NCHAN_PORT, message(f"told-{number}"))
+            fan_out.publish(NCHAN_PORT, message(f"update-{number}"))
             latencies.append([received_at - published_at for received_at in crowd.get_received_times()])
         crowd.stop()
     return latencies
@@ -161,12 +161,12 @@ def _measure_nchan(stack: BenchmarkStack, body: bytes, readers: int, rounds: int
 
 @contextmanager
 def _message_builder(body: bytes) -> Iterator[Any]:
-    """Give a message of the same length as the product's frame, with a word at its end."""
+    """Yield a function that builds a message as long as the portal's frame, ending in a marker."""
     yield lambda word: body[: -len(word)] + word.encode()
 
 
 def _count_db_connections() -> int:
-    """Return how many connections there are to the product's database."""
+    """Return the number of connections to the portal's database."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()")
         row = cursor.fetchone()
@@ -174,7 +174,7 @@ def _count_db_connections() -> int:
 
 
 def _get_pss_megabytes(pid: int) -> float:
-    """Return the memory that is the process's own share, in MB."""
+    """Return the process's proportional set size (PSS) in MB."""
     lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) / 1024
 
@@ -182,14 +182,14 @@ def _get_pss_megabytes(pid: int) -> float:
 def format_table(metrics: FanOutMetrics) -> str:
     """Format the metrics of the median round."""
 
-    def middle(rounds: list[list[float]]) -> list[float]:
+    def median_round(rounds: list[list[float]]) -> list[float]:
         return sorted(rounds, key=lambda samples: percentile(samples, 0.95))[len(rounds) // 2]
 
     lines = [f"| {metrics.readers} readers, milliseconds | median | p95 | largest |", "|---|---|---|---|"]
-    lines += [f"| update committed → received | {format_latencies(middle(metrics.from_commit))} |"]
-    lines += [f"| frame ready → received | {format_latencies(middle(metrics.from_ready))} |"]
+    lines += [f"| update committed → received | {format_latencies(median_round(metrics.from_commit))} |"]
+    lines += [f"| frame ready → received | {format_latencies(median_round(metrics.from_ready))} |"]
     if metrics.nchan:
-        lines += [f"| the same bytes by nginx with nchan | {format_latencies(middle(metrics.nchan))} |"]
+        lines += [f"| same bytes through nginx with nchan | {format_latencies(median_round(metrics.nchan))} |"]
         portal_p95, nchan_p95 = (
             median(percentile(samples, 0.95) for samples in rounds) for rounds in (metrics.from_ready, metrics.nchan)
         )
@@ -200,6 +200,6 @@ def format_table(metrics: FanOutMetrics) -> str:
                 "median of the rounds)."
             ),
         ]
-    lines += ["", f"All came anew at once: the last one saw the page after {max(metrics.storm):.1f} s."]
+    lines += ["", f"Simultaneous reconnect: the last reader received the page after {max(metrics.storm):.1f}s."]
     lines += [f"The web process held {metrics.connections} database connections and {metrics.megabytes:.0f} MB."]
     return "\n".join(lines)

@@ -11,7 +11,7 @@ import json
 import sys
 import time
 
-TIMEOUT_SECONDS = 30.0  # seconds
+TIMEOUT_SECONDS = 30.0
 FIRST_FRAME_MARKER = b"data:"
 
 
@@ -33,7 +33,7 @@ class Reader(asyncio.Protocol):
         self.tail = data[-len(self.word) :]
 
     def expect(self, word: bytes) -> None:
-        """Look for another word from now on."""
+        """Start watching for a new marker."""
         self.word, self.tail, self.seen = word, b"", asyncio.get_running_loop().create_future()
 
 

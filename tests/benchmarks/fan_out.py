@@ -45,7 +45,7 @@ def ensure_installed() -> bool:
 
 @contextmanager
 def nchan(folder: Path, port: int) -> Iterator[None]:
-    """Run nginx for the time of the block."""
+    """Run nginx for the duration of the block."""
     config_path = folder / "nginx.conf"
     config_path.write_text(NGINX_CONFIG.format(module=MODULE, folder=folder, port=port))
     server = subprocess.Popen(["nginx", "-p", str(folder), "-c", str(config_path)])

@@ -26,22 +26,22 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.benchmarks.helpers import wait_until
 
-# What one large company has.
+# Row counts for one large company.
 PEOPLE, PLAYBOOKS, SERVICES, INCIDENTS, ROLLBACKS, SUBSCRIBERS = 50, 30, 30, 300, 500, 500
-ROLES = 40  # however many people there are
-RELEASES, ROUNDS, EVENTS = 100, 200, 160  # of each environment, of its probe, and of each incident
+ROLES = 40  # independent of the number of users
+RELEASES, ROUNDS, EVENTS = 100, 200, 160  # per environment, per probe and per incident
 ROLLBACK_CHILD_TABLES = (
     "rollbacks_step",
     "rollbacks_attempt",
     "rollbacks_stage",
-)  # without their logs, a million lines
+)  # excludes the step logs, which would add a million rows
 APPROVAL_CHILD_TABLES = ("approvals_seat", "approvals_rung", "approvals_vote")
 TABLES = (
     "deployments_service", "deployments_environment", "deployments_environmentconnection", "deployments_deployment",
     "incidents_incident", "incidents_affected", "approvals_question", *APPROVAL_CHILD_TABLES, "rollbacks_plan",
     "rollbacks_rollback", *ROLLBACK_CHILD_TABLES, "communications_subscription", "checks_proberound", "timeline_event",
 )  # fmt: skip
-TIMESTAMP_SQL = "(now() - interval '3 years' + ({k}) * interval '3 years' / {most})"  # when the k-th of them was
+TIMESTAMP_SQL = "(now() - interval '3 years' + ({k}) * interval '3 years' / {most})"  # timestamp of row k
 APPEND_EVENTS_SQL = """
 DO $$ DECLARE head timeline_head; r record; n bigint; h bytea; what text; at timestamptz; BEGIN
   SELECT * INTO head FROM timeline_head WHERE organisation_id = '{organisation}' FOR UPDATE;
@@ -143,7 +143,7 @@ class Copier:
             self.columns[table] = [name for (name,) in self.cursor.fetchall()]
 
     def set_triggers(self, action: str) -> None:
-        """Turn the triggers of all these tables off or on. The tables' constraints hold all the time."""
+        """Disable or enable the triggers on all TABLES. Constraints stay in force."""
         self.cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")
         for table in TABLES:
             self.cursor.execute(f"ALTER TABLE {table} {action} TRIGGER USER")
@@ -151,7 +151,7 @@ class Copier:
     def copy(
         self, table: str, where: str, source: str, overrides: Mapping[str, str], keys: Sequence[str] = ("id",)
     ) -> None:
-        """Insert the rows of `where` once for each `k` of `source`; the columns `keys` get keys of their own."""
+        """Copy the rows matching `where` once for each `k` in `source`, generating new values for the `keys` columns."""
         expressions = {
             f'"{name}"': overrides.get(name, f"pg_temp.key(t.{name}::text, k)" if name in keys else f't."{name}"')
             for name in self.columns[table]
@@ -169,7 +169,7 @@ def _create_people(organisation: Organisation, people: int) -> None:
         create_role(
             organisation,
             name=f"Team {number:02d} engineer",
-            duties="Answers for its services.",
+            duties="Responsible for the team's services.",
             rights=permissions,
             by=SYSTEM,
         )
@@ -226,7 +226,7 @@ def _copy_services(copier: Copier, template: Rollback, services: int) -> None:
 
 
 def _copy_releases(copier: Copier, template: Rollback) -> None:
-    """Give each environment its releases, one in eleven days, all of them good."""
+    """Give each environment a known good release every eleven days."""
     timestamp_sql = "now() - k * interval '11 days' - place * interval '7 minutes'"
     overrides = {
         "id": "pg_temp.key('release' || place, k)",

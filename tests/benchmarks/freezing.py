@@ -1,4 +1,4 @@
-"""The kill switch: many rollbacks send one request after the other; how long after the freeze does the last arrive?"""
+"""Measures how long after a freeze the last provider request arrives while many rollbacks are running."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ WATCHED_SECONDS = 5.0
 
 
 def measure(stack: BenchmarkStack, rollbacks: int, steps: int = 40, times: int = 5) -> tuple[list[float], int]:
-    """Freeze an organisation while its rollbacks run, so many times.
+    """Freeze an organisation while its rollbacks run, repeated `times` times.
 
-    Returns for each time the seconds from the commit to the last arrival (negative: all came before), and how many
-    requests arrived in all.
+    Return the seconds from each commit to the last request (negative if all arrived before the commit), and the total
+    number of requests.
     """
     start_workers(stack, 2)
     delays, request_count = [], 0
@@ -48,14 +48,14 @@ def _freeze(team: Team) -> float:
     commit_times: list[float] = []
     with transaction.atomic():
         transaction.on_commit(lambda: commit_times.append(time.time()))  # registered first, so it runs first
-        freeze(team.organisation, by=team.rae, stops="rollbacks", scope="organisation", reason="To see it stop")
+        freeze(team.organisation, by=team.rae, stops="rollbacks", scope="organisation", reason="Benchmark")
     return commit_times[0]
 
 
 def format_table(measurements: tuple[list[float], int]) -> str:
     delays, request_count = measurements
     return (
-        "| kill switch: last request after the commit, milliseconds | freezes | requests in all |\n|---|---|---|\n"
+        "| kill switch: last request after the commit, milliseconds | freezes | total requests |\n|---|---|---|\n"
         f"| {max(delays) * 1000:.0f} at most ({', '.join(f'{delay * 1000:.0f}' for delay in delays)}) | {len(delays)} "
         f"| {request_count} |"
     )

@@ -14,7 +14,7 @@ READY_TIMEOUT_SECONDS = 60.0
 
 
 def start_workers(stack: BenchmarkStack, count: int) -> None:
-    """Start so many workers and wait until each polls Postgres and listens to the broker."""
+    """Start `count` workers and wait until each polls Postgres and listens to the broker."""
     for number in range(1, count + 1):
         stack.start(stack.worker(number))
     wait_until(lambda: worker.count_live_workers() >= count, READY_TIMEOUT_SECONDS)
@@ -26,7 +26,7 @@ def wait_until(condition: Callable[[], bool], seconds: float, interval: float = 
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {seconds:.0f} s in vain")
+            raise TimeoutError(f"timed out after {seconds:.0f}s")
         time.sleep(interval)  # another process changes the state, so poll
 
 

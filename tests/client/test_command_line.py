@@ -66,17 +66,20 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     scenario.publish(ONLY_HOSTING)
     assert "INC-1  P1  investigating  portal production" in run_cli(scenario.rae, "incidents")[1]
     code, stdout, _ = run_cli(scenario.rae, "propose", "--playbook", "only-hosting")
-    assert (code, stdout.splitlines()[0][:53]) == (0, "RB-1  Roll back portal production to v2.30.4: 0 of 2 ")
+    assert code == 0
+    assert stdout.startswith("RB-1  Roll back portal production to v2.30.4: 0 of 2 ")
     rollback = Rollback.objects.get()
 
+    # Without --accept and --confirm, the CLI prints the plan and the options to add.
     code, _, stderr = run_cli(scenario.ava, "approve")
     assert code == command_line.EXIT_USAGE
     assert "   1  Put the previous version back" in stderr
     assert "--accept 'Share links made since then stop opening.'" in stderr
+    # The playbook needs a founder (Ava) and a client success lead (Cleo).
     losses = [arg for loss in rollback.approval_request.losses for arg in ("--accept", loss)]
     accept_args = (*losses, "--confirm", rollback.approval_request.confirm)
     code, stdout, _ = run_cli(scenario.ava, "approve", *accept_args)
-    assert (code, "1 of 2 approved, missing client-success-lead" in stdout) == (0, True)
+    assert (code, "1 of 2 approvals, waiting for client-success-lead" in stdout) == (0, True)
     code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")
     assert (code, json.loads(stdout)["state"]) == (0, "queued")
 
@@ -87,14 +90,14 @@ def test_server_errors_are_shown_with_exit_codes(scenario: Any, run_cli: RunCli)
     assert (code, "own request" in stderr) == (command_line.EXIT_REJECTED, True)
     code, stdout, stderr = run_cli(scenario.ava, "approve", "RB-1", "--reject", "--json", scopes=("read",))
     assert (code, json.loads(stdout)["code"]) == (command_line.EXIT_REJECTED, "scope_missing")
-    assert "Make a token on https://portal.example/profile/" in stderr
+    assert "Create an API token at https://portal.example/profile/" in stderr
     code, _, stderr = run_cli(scenario.ava, "approve", "--plan", "0" * 64)
-    assert (code, f"it is {rollback.plan_hash} now" in stderr) == (command_line.EXIT_USAGE, True)
+    assert (code, f"new hash: {rollback.plan_hash}" in stderr) == (command_line.EXIT_USAGE, True)
 
 
 def test_watch_exit_code_reflects_rollback_outcome(scenario: Any, run_cli: RunCli) -> None:
     scenario.propose(ONLY_HOSTING)
-    assert "Your vote counts: rejected." in run_cli(scenario.ava, "approve", "--reject")[1]
+    assert "Decision recorded: rejected." in run_cli(scenario.ava, "approve", "--reject")[1]
     code, stdout, _ = run_cli(scenario.rae, "watch", "rb-1")
     assert (code, "RB-1  Roll back portal production to v2.30.4: rejected" in stdout) == (
         command_line.EXIT_NEGATIVE,
@@ -105,19 +108,23 @@ def test_watch_exit_code_reflects_rollback_outcome(scenario: Any, run_cli: RunCl
 def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli: RunCli) -> None:
     assert run_cli(scenario.rae, "gate", "v2.32.0")[:2] == (
         command_line.EXIT_OK,
-        "v2.32.0 of portal may go to production.\n",
+        "v2.32.0 of portal can be deployed to production.\n",
     )
     register = ("register", "v2.32.0", "--reference", "dpl_9", "--environment", "production")
-    assert [run_cli(scenario.rae, *register)[:2] for _ in range(2)] == [(0, "v2.32.0 is registered as dpl_9.\n")] * 2
+    assert [run_cli(scenario.rae, *register)[:2] for _ in range(2)] == [(0, "Registered v2.32.0 as dpl_9.\n")] * 2
     lifecycle.freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait")
     code, stdout, _ = run_cli(scenario.rae, "gate", "v2.32.0")
-    assert (code, stdout.splitlines()[0]) == (command_line.EXIT_NEGATIVE, "v2.32.0 of portal may not go to production.")
+    assert (code, stdout.splitlines()[0]) == (
+        command_line.EXIT_NEGATIVE,
+        "v2.32.0 of portal cannot be deployed to production.",
+    )
 
 
 def test_declare_needs_only_title_and_severity(scenario: Any, run_cli: RunCli) -> None:
     assert run_cli(scenario.rae, "declare", "Uploads fail")[0] == command_line.EXIT_USAGE
     code, stdout, _ = run_cli(scenario.rae, "declare", "Uploads fail", "--severity", "p2")
     assert (code, stdout.splitlines()[0]) == (0, "INC-2  P2  Uploads fail")
+    # With two open incidents, `propose` lists them instead of choosing one.
     code, _, stderr = run_cli(scenario.rae, "propose", "--playbook", "only-hosting")
     assert (code, "INC-1  P1  Share links fail" in stderr) == (command_line.EXIT_USAGE, True)
 
@@ -133,6 +140,7 @@ def test_status_is_redrawn_below_events(monkeypatch: pytest.MonkeyPatch) -> None
     screen = watching.Screen(as_json=False)
     screen.show([], ["RB-1 running", "  1  Flags off"])
     screen.show([{"occurred_at": "2020-08-18T14:02:17Z", "text": "Step 1 is done"}], ["RB-1 succeeded"])
+    # The escape sequence moves the cursor up three lines and clears the rest of the screen.
     first, second = output.getvalue().split("\x1b[3A\x1b[J")
     assert first == "\nRB-1 running\n  1  Flags off\n"
     assert second.endswith("Step 1 is done\n\nRB-1 succeeded\n")

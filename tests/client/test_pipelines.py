@@ -21,26 +21,29 @@ JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())
 GATE, REGISTER = ("\n".join([*JOBS[".portal"]["before_script"], *JOBS[name]["script"]]) for name in JOBS if "-" in name)
 # Stub for curl and wget: copies the portal's response to the output path.
 FAKE_DOWNLOADER = (
-    '#!/bin/sh\nwhile [ "$1" != --output ] && [ "$1" != -O ]; do shift; done\ncp "$(dirname "$0")/answer" "$2"\n'
+    '#!/bin/sh\nwhile [ "$1" != --output ] && [ "$1" != -O ]; do shift; done\ncp "$(dirname "$0")/download" "$2"\n'
 )
 
 
 @pytest.mark.parametrize(
     ("shell", "script", "action"),
     [("bash", ACTION["run"], "gate"), ("bash", ACTION["run"], "register"), ("sh", GATE, ""), ("sh", REGISTER, "")],
-    ids=["GitHub's gate", "GitHub's register", "GitLab's gate", "GitLab's register"],
+    ids=["github-gate", "github-register", "gitlab-gate", "gitlab-register"],
 )
 def test_job_runs_downloaded_cli(tmp_path: Path, shell: str, script: str, action: str) -> None:
-    (tmp_path / "answer").write_bytes(Client().get("/rollback-portal.pyz").content)
+    (tmp_path / "download").write_bytes(Client().get("/rollback-portal.pyz").content)
     for name in ("curl", "wget"):
         (tmp_path / name).write_text(FAKE_DOWNLOADER)
         (tmp_path / name).chmod(0o755)
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
+    # Values with spaces and a version that starts with a dash check the script's quoting.
     names = dict.fromkeys(("SERVICE", "ENVIRONMENT", "REFERENCE", "COMMIT", "AUTHOR"), "two words")
     env = {**names, **{f"PORTAL_{name}": value for name, value in names.items()}, "DO": action, "VERSION": "-1"}
     env |= {"PORTAL_VERSION": "-1", "PORTAL_URL": "https://portal.example/", "RUNNER_TEMP": str(tmp_path)}
     env["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
     script = script.replace("/tmp/", f"{tmp_path}/")
     process = subprocess.run([shell, "-e", "-c", script], env=env, cwd=tmp_path, capture_output=True, text=True)
-    assert "Set PORTAL_TOKEN. PORTAL_URL is" in process.stderr, "Only the token is missing: the rest was understood."
+    assert "Set PORTAL_TOKEN. PORTAL_URL is" in process.stderr, (
+        "all arguments must parse, leaving only the missing token"
+    )

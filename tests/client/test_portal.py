@@ -56,24 +56,24 @@ def test_lost_response_is_retried_with_same_idempotency_key(server_url: str) -> 
 
 
 def test_redirect_is_not_followed(server_url: str) -> None:
-    with pytest.raises(UsageError, match=r"leads to /new/\. Set PORTAL_URL"):
+    with pytest.raises(UsageError, match=r"redirects to /new/\. Set PORTAL_URL"):
         PortalClient(f"{server_url}/old", "rb_x").get("/incidents")
     assert FakePortalHandler.requested_paths == ["/old/api/v1/incidents"]
 
 
 def test_non_portal_response_raises_error(server_url: str) -> None:
-    with pytest.raises(UnavailableError, match="does not answer like a Rollback Portal"):
+    with pytest.raises(UnavailableError, match="Unexpected response from"):
         PortalClient(f"{server_url}/blog", "rb_x").get("/incidents")
 
 
 def test_closed_stream_is_distinguished_from_heartbeat(server_url: str) -> None:
     events = PortalClient(server_url, "rb_x").stream("/incidents/1/stream", after=6)
     assert [next(events), next(events)] == [{"seq": 7}, None]
-    with pytest.raises(UnavailableError, match="has ended the stream"):
+    with pytest.raises(UnavailableError, match="closed the event stream"):
         next(events)
 
 
 def test_connection_failure_reports_nothing_changed(unreachable_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
-    with pytest.raises(UnavailableError, match=r"does not answer .* Nothing was changed\.$"):
+    with pytest.raises(UnavailableError, match=r"Could not reach .* Nothing was changed\.$"):
         PortalClient(unreachable_url, "rb_x").post("/incidents", {"title": "Uploads fail"})

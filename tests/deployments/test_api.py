@@ -130,7 +130,7 @@ def test_other_tenants_services_return_404(mavericks: Organisation, mallory: Per
     assert response.status_code == 404
 
 
-def test_a_pipeline_registers_a_deployment(production: Environment, mavericks: Organisation) -> None:
+def test_pipeline_can_register_deployment(production: Environment, mavericks: Organisation) -> None:
     token = TokenFactory(person=None, organisation=mavericks, scopes=["write"])
     pipeline = Client(headers=token.header)
 
@@ -240,9 +240,9 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
     lift_response = post(commander, f"/freezes/{create_response.json()['id']}/lifting", {"reason": "Looked"})
     assert lift_response.status_code == 202, lift_response.content
 
-    vote = post(admin, f"/approvals/{lift_response.json()['approval']}/votes", {"decision": "approve"})
+    approval_response = post(admin, f"/approvals/{lift_response.json()['approval']}/votes", {"decision": "approve"})
 
-    assert vote.status_code == 201, vote.content
+    assert approval_response.status_code == 201, approval_response.content
     lifted = admin.get("/api/v1/freezes").json()["items"][0]
     assert (lifted["active"], lifted["lifted_by"], lifted["approval"]) == (False, "Ada", None)
     assert admin.get("/api/v1/freezes", {"active": "true"}).json()["items"] == []

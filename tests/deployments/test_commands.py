@@ -27,7 +27,7 @@ def test_freeze_affects_only_named_environment(production: Environment, ivo: Per
 
     output = run_command("freeze", "--user", ivo.email, "--service", "portal", "--environment", "production")
 
-    assert output == "Rollbacks of portal production are frozen.\n"
+    assert output == "Rollbacks for portal production are frozen.\n"
     assert (is_frozen(production), is_frozen(other)) == (True, False)
     assert Freeze.objects.get().created_by == ivo
 
@@ -40,18 +40,18 @@ def test_unfreeze_requires_two_people(production: Environment, ivo: Person, ada:
     assert is_frozen(production)
     output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
 
-    assert output == "Rollbacks of every service are allowed again.\nNo run is waiting.\n"
+    assert output == "Rollbacks for all services are no longer frozen.\nNo runs will resume automatically.\n"
     assert not is_frozen(production)
     assert Freeze.objects.get().lifted_by is None
-    assert not Vote.ever.exists(), "Ada has done nothing"
+    assert not Vote.ever.exists(), "naming Ada must not record an approval in her name"
     event_text = Event.objects.get(kind="freeze.lifted").text
-    assert f"the operator at the command line (for {ivo.name}, who names {ada.name}) approved" in event_text
+    assert f"Approved by the command-line operator (requester: {ivo.name}, named approver: {ada.name})" in event_text
 
 
 def test_unfreeze_without_second_person_leaves_request_open(production: Environment, ivo: Person, ada: Person) -> None:
     run_command("freeze", "--user", ivo.email)
 
-    assert "A second person approves at /freezes/" in run_command("unfreeze", "--user", ivo.email)
+    assert "A second user must approve at /freezes/" in run_command("unfreeze", "--user", ivo.email)
     assert is_frozen(production)
     run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
     assert not is_frozen(production)
@@ -65,6 +65,7 @@ def test_freeze_all_covers_every_organisation(production: Environment, ivo: Pers
 
     assert is_frozen(production)
     assert is_frozen(foreign_environment)
+    # Ivo is not a member of the other organisation, so its audit log names the system as the actor.
     assert Event.objects.filter(kind="freeze.made", organisation=mallory.organisation).get().actor_name == (
         "Rollback Portal"
     )
@@ -75,11 +76,11 @@ def test_unfreeze_all_requires_two_people(production: Environment, ivo: Person, 
     foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
     run_command("freeze", "--user", ivo.email, "--all")
 
-    with pytest.raises(CommandError, match="Add --second"):
+    with pytest.raises(CommandError, match="--all requires --second"):
         run_command("unfreeze", "--user", ivo.email, "--all")
     output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email, "--all")
 
-    assert output.startswith("Rollbacks of every organisation are allowed again.")
+    assert output.startswith("Rollbacks for all organisations are no longer frozen.")
     assert not is_frozen(production)
     assert not is_frozen(foreign_environment)
 
@@ -87,10 +88,10 @@ def test_unfreeze_all_requires_two_people(production: Environment, ivo: Person, 
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("--user", "nobody@example.com"), "Nobody here has the address nobody@example.com"),
-        (("--user", "ivo", "--environment", "production"), "Name the service of the environment too"),
-        (("--user", "ivo", "--service", "nothing"), "There is no service nothing"),
-        (("--user", "sam"), "permission to freeze or unfreeze"),
+        (("--user", "nobody@example.com"), "No active user found with the email address nobody@example.com"),
+        (("--user", "ivo", "--environment", "production"), "--environment requires --service"),
+        (("--user", "ivo", "--service", "nothing"), "Service nothing not found"),
+        (("--user", "sam"), "permission to set or lift freezes"),
     ],
 )
 def test_invalid_arguments_raise_command_error(
@@ -104,5 +105,5 @@ def test_invalid_arguments_raise_command_error(
 
 
 def test_unfreeze_without_freeze_raises_command_error(production: Environment, ivo: Person) -> None:
-    with pytest.raises(CommandError, match="There is no such freeze"):
+    with pytest.raises(CommandError, match="No matching freeze found"):
         run_command("unfreeze", "--user", ivo.email)

@@ -27,12 +27,15 @@ def test_import_registers_in_order_and_latest_is_live(production: Environment, a
     production.organisation.time_zone = "Australia/Melbourne"
     import_context = ImportContext(production.organisation, ada, {"environment": production.pk})
     preview = build_preview(DEPLOYMENT_IMPORT, import_context, TABLE.encode())
+    # Line 4 of TABLE has the invalid date "tomorrow".
     assert [entry.row.line_number for entry in preview.invalid_rows] == [4]
     apply_import(preview, import_context)
     old, new = Deployment.objects.filter(version__in=["v2.30.4", "2.31.0"]).order_by("deployed_at")
+    # 14:00 in Melbourne is 04:00 UTC.
     assert (old.deployed_at, old.good, old.commit) == (datetime(2026, 8, 1, 4, tzinfo=UTC), True, "abc1234")
     production.refresh_from_db()
     assert production.live == new
+    # A second import skips the two rows that already exist.
     assert len(build_preview(DEPLOYMENT_IMPORT, import_context, TABLE.encode()).skipped_rows) == 2
 
 
@@ -40,19 +43,17 @@ def test_export_round_trips_through_import(production: Environment, ada: Person)
     DeploymentFactory(environment=production, version="2.28", flags=["cart", "search"])
     (row,) = export_deployments(ImportContext(production.organisation, ada))
     assert (row["environment"], row["flags"]) == (production.name, "cart; search")
-    text = ",".join(row) + "\n" + ",".join(str(cell) for cell in row.values())
-    assert (
-        len(build_preview(DEPLOYMENT_IMPORT, ImportContext(production.organisation, ada), text.encode()).skipped_rows)
-        == 1
-    )
+    csv_text = ",".join(row) + "\n" + ",".join(str(cell) for cell in row.values())
+    preview = build_preview(DEPLOYMENT_IMPORT, ImportContext(production.organisation, ada), csv_text.encode())
+    assert len(preview.skipped_rows) == 1, "the row is recognised as the existing deployment"
 
 
 @pytest.mark.parametrize(
     ("row", "reason"),
     [
-        ("1.0,2026-08-01,portal,nowhere", "no environment in which you may register"),
-        ("1.0,2026-08-01,elsewhere,production", "no environment in which you may register"),
-        ("1.0,2036-08-01,portal,production", "lies in the future"),
+        ("1.0,2026-08-01,portal,nowhere", "not found, or you do not have permission to register"),
+        ("1.0,2026-08-01,elsewhere,production", "not found, or you do not have permission to register"),
+        ("1.0,2036-08-01,portal,production", "is in the future"),
     ],
 )
 def test_invalid_row_reports_reason(

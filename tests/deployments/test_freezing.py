@@ -52,28 +52,28 @@ def test_each_scope_freezes_its_environments(
     assert [is_frozen(environment) for environment in environments] == [True, True, True]
 
 
-def test_another_organisation_is_not_touched(production: Environment, mallory: Person) -> None:
+def test_freeze_does_not_affect_other_organisations(production: Environment, mallory: Person) -> None:
     create_freeze(mallory)
 
     assert not is_frozen(production)
 
 
-def test_a_release_freeze_stops_no_rollback(production: Environment, ivo: Person) -> None:
+def test_deployment_freeze_does_not_block_rollbacks(production: Environment, ivo: Person) -> None:
     create_freeze(ivo, stops="deployments")
 
     assert not is_frozen(production)
 
 
-def test_a_freeze_is_recorded_with_its_reason(production: Environment, ivo: Person) -> None:
+def test_freeze_is_audited_with_its_reason(production: Environment, ivo: Person) -> None:
     freeze = create_freeze(ivo, "environment", environment=production)
 
     event = Event.objects.get(kind="freeze.made")
-    assert event.text == "Ivo froze rollbacks of portal production: Look first"
+    assert event.text == "Ivo froze rollbacks for portal production: Look first"
     assert (event.subject_id, freeze.created_by) == (str(freeze.pk), ivo)
 
 
-def test_a_stakeholder_does_not_freeze(production: Environment, sam: Person) -> None:
-    with pytest.raises(ForbiddenError, match="freeze or unfreeze"):
+def test_stakeholder_cannot_freeze(production: Environment, sam: Person) -> None:
+    with pytest.raises(ForbiddenError, match="set or lift freezes"):
         create_freeze(sam)
     assert not Freeze.objects.exists()
 
@@ -110,13 +110,11 @@ def test_second_person_approves_lifting_freeze(production: Environment, ivo: Per
     assert not is_frozen(production)
     assert freeze.lifted_by == ada
     assert Event.objects.filter(kind="freeze.lifted").get().text == (
-        "Rollbacks of portal production are no longer frozen; Ada approved."
+        "Rollbacks for portal production are no longer frozen. Approved by Ada."
     )
 
 
-def test_a_wider_freeze_still_holds_when_a_narrow_one_is_lifted(
-    production: Environment, ivo: Person, ada: Person
-) -> None:
+def test_lifting_narrow_freeze_keeps_wider_freeze_active(production: Environment, ivo: Person, ada: Person) -> None:
     narrow = create_freeze(ivo, "environment", environment=production)
     create_freeze(ivo, "organisation")
 
@@ -131,10 +129,10 @@ def test_lift_request_is_rejected_if_pending_or_already_lifted(
     freeze = create_freeze(ivo)
     approval_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
-    with pytest.raises(ApplicationError, match="waits for a second person"):
+    with pytest.raises(ApplicationError, match="already awaiting approval"):
         lifecycle.request_lift(freeze, by=ada, reason="Looked")
     approve(approval_request, ada)
-    with pytest.raises(ApplicationError, match="lifted already"):
+    with pytest.raises(ApplicationError, match="already been lifted"):
         lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
 
@@ -152,7 +150,7 @@ def test_lifting_can_be_requested_again_after_rejection(production: Environment,
 def test_lift_request_requires_another_approver(production: Environment, ivo: Person) -> None:
     freeze = create_freeze(ivo)
 
-    with pytest.raises(ApplicationError, match="Nobody else here may approve"):
+    with pytest.raises(ApplicationError, match="No other user can approve"):
         lifecycle.request_lift(freeze, by=ivo, reason="Looked")
 
 
@@ -163,8 +161,8 @@ def test_new_environment_inherits_active_freezes(production: Environment, ivo: P
     assert not is_frozen(EnvironmentFactory(service=ServiceFactory(organisation=ivo.organisation)))
 
 
-def test_only_an_operator_freezes_every_organisation(production: Environment, ada: Person) -> None:
-    with pytest.raises(ForbiddenError, match="operator of this installation"):
+def test_organisation_admin_cannot_freeze_all_organisations(production: Environment, ada: Person) -> None:
+    with pytest.raises(ForbiddenError, match="Only an installation operator"):
         create_freeze(ada, "all")
 
 
@@ -173,19 +171,19 @@ def test_global_freeze_applies_to_all_organisations_until_lifted(production: Env
     operator = PersonFactory(organisation=production.organisation, roles=["admin"])
     operator.user.is_superuser = True
     operator.user.save()
-    second = PersonFactory(organisation=production.organisation, roles=["incident-commander"])
+    approver = PersonFactory(organisation=production.organisation, roles=["incident-commander"])
     foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
 
     freeze = create_freeze(operator, "all")
-    founded_later = EnvironmentFactory(service=ServiceFactory(organisation=OrganisationFactory()))
+    later_organisation_environment = EnvironmentFactory(service=ServiceFactory(organisation=OrganisationFactory()))
 
     assert is_frozen(production)
     assert is_frozen(foreign_environment)
-    assert is_frozen(founded_later)
-    approve(lifecycle.request_lift(freeze, by=operator, reason="Looked"), second)
+    assert is_frozen(later_organisation_environment)
+    approve(lifecycle.request_lift(freeze, by=operator, reason="Looked"), approver)
     assert not is_frozen(production)
     assert not is_frozen(foreign_environment)
-    assert not is_frozen(founded_later)
+    assert not is_frozen(later_organisation_environment)
 
 
 @pytest.mark.django_db(transaction=True)
@@ -198,15 +196,17 @@ def test_non_operator_lifts_global_freeze_only_for_own_organisation(
     approval_request = lifecycle.request_lift(
         Freeze.objects.get(organisation=ivo.organisation), by=ivo, reason="Looked"
     )
-    assert approval_request.title == "Allow rollbacks of every service again"
-    assert "Every other one stays stopped" in str(questions.get_facts(approval_request))
+    assert approval_request.title == "Lift the freeze on rollbacks for all services"
+    assert "Other organisations stay frozen" in str(questions.get_facts(approval_request))
     approve(approval_request, ada)
 
     assert not is_frozen(production)
     assert is_frozen(foreign_environment)
     event = Event.objects.get(kind="freeze.lifted")
-    assert event.text == "Rollbacks of every service are no longer frozen; Ada approved."
-    assert not is_frozen(EnvironmentFactory(service=production.service, name="staging")), "it is over here"
+    assert event.text == "Rollbacks for all services are no longer frozen. Approved by Ada."
+    assert not is_frozen(EnvironmentFactory(service=production.service, name="staging")), (
+        "a new environment must not inherit the lifted freeze"
+    )
 
 
 @pytest.mark.django_db(transaction=True)

@@ -76,9 +76,9 @@ def test_rolled_back_version_of_the_pinned_commit_does_not_pass(production: Envi
 def test_approval_covers_one_commit(production: Environment, ada: Person, ivo: Person) -> None:
     approver = PersonFactory(organisation=production.organisation, roles=["technical-lead"])
     roll_back(production, target=("main", GOOD), bad=("main", BAD))
-    with pytest.raises(ApplicationError) as refusal:
+    with pytest.raises(ApplicationError) as exc_info:
         request_redeploy(production, ivo, "main")
-    assert refusal.value.code == "ambiguous_version"
+    assert exc_info.value.code == "ambiguous_version"
     cast_vote(request_redeploy(production, ivo, FIX[:12]), approver)
     assert passes(ada, "main", FIX)
     assert passes(ada, FIX, FIX)
@@ -118,6 +118,7 @@ def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     roll_back(production, target=("main", GOOD), bad=("v2", BAD))
     monkeypatch.setenv(ref_variable, "main")
     monkeypatch.setenv(sha_variable, BAD)
+    # The exit code is 1 if the gate blocks the release and 0 if it passes.
     assert run_cli(ada, "gate", "main")[0] == 1
     assert run_cli(ada, "gate", "main", "--commit", GOOD)[0] == 0
     monkeypatch.setenv(ref_variable, "other-branch")

@@ -25,7 +25,7 @@ def test_release_without_rollback_plan_is_blocked(production: Environment, monke
     verdict = check_gate(production)
 
     assert not verdict.passes
-    assert verdict.reasons[0].startswith("There is no plan for taking v2 of portal back")
+    assert verdict.reasons[0].startswith("v2 of portal has no rollback plan")
 
 
 def test_applicable_playbook_counts_as_plan(production: Environment, monkeypatch) -> None:
@@ -47,7 +47,7 @@ def test_destructive_migration_requires_down_instructions(production: Environmen
     stub_playbooks(monkeypatch, "portal-release-rollback")
     migration = {"id": "0042_drop_names", "kind": "destructive", "reversible": False, "down": ""}
     release = DeploymentFactory(environment=production, version="v2", migrations=[migration])
-    assert "0042_drop_names of v2 cannot be undone" in check_gate(production).reasons[0]
+    assert "0042_drop_names in v2 is irreversible" in check_gate(production).reasons[0]
 
     release.migrations = [{**migration, "down": "Fill names again from the copy people_before_0042."}]
     release.save()
@@ -70,7 +70,7 @@ def test_only_release_freeze_blocks_gate(production: Environment, ivo: Person, m
 
     verdict = check_gate(production)
     assert not verdict.passes
-    assert verdict.reasons[0].startswith("Releases of portal are frozen since")
+    assert verdict.reasons[0].startswith("Deployments for portal have been frozen since")
     assert verdict.reasons[0].endswith("Cause unknown")
 
 

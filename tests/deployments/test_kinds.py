@@ -59,7 +59,7 @@ def test_staging_can_become_production_through_api_and_page(
         environment.refresh_from_db()
         assert environment.is_production
         event = Event.objects.filter(kind="environment.changed", subject_id=environment.pk).get()
-        assert "kind production instead of staging" in event.text
+        assert "kind changed from staging to production" in event.text
 
 
 def test_changing_kind_from_production_requires_approval(production: Environment, ada: Person, admin: Client) -> None:
@@ -68,7 +68,7 @@ def test_changing_kind_from_production_requires_approval(production: Environment
         admin.patch(f"{ENVIRONMENTS_URL}/{production.name}", {"kind": "staging"}, "application/json").status_code == 200
     )
     page = make_browser(ada).post(f"/services/portal/{production.name}/change/", {"kind": "staging"}, follow=True)
-    assert "One more person has to approve: Carl" in page.content.decode()
+    assert "Requires one more approval from: Carl" in page.content.decode()
     production.refresh_from_db()
     assert production.is_production
     approval_request = ApprovalRequest.objects.get(kind="control.change")
@@ -94,6 +94,7 @@ def test_stakeholder_sees_no_release_details(production: Environment, sam: Perso
     page, api = make_browser(sam), make_api_client(sam)
     bodies = [page.get(path).content.decode() for path in ("/services/", "/services/portal/")]
     bodies += [api.get(f"/api/v1{path}").content.decode() for path in ("/services", "/services/portal")]
+    # Matches both the slug "portal" and the name "Portal".
     assert all("ortal" in text for text in bodies)
     assert not [text for text in bodies if "v7.7.7" in text or "dpl_secret" in text]
     assert api.get("/api/v1/deployments").status_code == 403

@@ -23,7 +23,7 @@ def test_admin_creates_service_with_audit_event(mavericks: Organisation, ada: Pe
 
 
 def test_non_admin_cannot_create_service(mavericks: Organisation, ivo: Person) -> None:
-    with pytest.raises(ForbiddenError, match="manage people, services and connections"):
+    with pytest.raises(ForbiddenError, match="manage users, services and connections"):
         lifecycle.create_service(mavericks, by=ivo, slug="portal", name="Portal")
 
 
@@ -38,7 +38,7 @@ def test_invalid_slug_is_rejected(mavericks: Organisation, slug: str) -> None:
 def test_two_services_cannot_share_a_slug(mavericks: Organisation) -> None:
     ServiceFactory(organisation=mavericks, slug="portal")
 
-    with pytest.raises(ApplicationError, match="already a service called “portal”"):
+    with pytest.raises(ApplicationError, match="slug “portal” already exists"):
         ServiceFactory(organisation=mavericks, slug="portal")
 
 
@@ -63,7 +63,7 @@ def test_environment_stores_connections_by_role(mavericks: Organisation, ada: Pe
 def test_connection_cannot_fill_role_unsupported_by_provider(mavericks: Organisation) -> None:
     hosting = ConnectionFactory(organisation=mavericks)
 
-    with pytest.raises(InvalidInputError, match="cannot be the flags connection") as exc_info:
+    with pytest.raises(InvalidInputError, match="does not support the flags role") as exc_info:
         EnvironmentFactory(service=ServiceFactory(organisation=mavericks), connections={"flags": hosting})
 
     assert exc_info.value.extra["field"] == "connections.flags"
@@ -112,13 +112,13 @@ def test_environment_connections_can_be_added_replaced_and_removed(production: E
     assert (production.public_url, production.connections.count()) == ("https://portal.example", 0)
     events = Event.objects.filter(kind="environment.changed").order_by("occurred_at")
     assert [event.text.partition(": ")[2] for event in events] == [
-        "hosting connection “One”.",
-        "public address https://portal.example, hosting connection “Two”.",
-        "no hosting connection.",
+        "hosting connection set to “One”.",
+        "public URL https://portal.example, hosting connection set to “Two”.",
+        "hosting connection removed.",
     ]
 
 
-def test_the_newest_deployment_is_live(production: Environment) -> None:
+def test_newest_deployment_is_live(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=48)
     new = DeploymentFactory(environment=production, hours_ago=1)
     production.refresh_from_db()
@@ -129,17 +129,17 @@ def test_the_newest_deployment_is_live(production: Environment) -> None:
     assert old.served_at == old.deployed_at
 
 
-def test_an_older_deployment_that_is_registered_later_does_not_go_live(production: Environment) -> None:
+def test_older_deployment_registered_later_does_not_go_live(production: Environment) -> None:
     new = DeploymentFactory(environment=production, hours_ago=1, version="v2")
     old = DeploymentFactory(environment=production, hours_ago=48, version="v1")
     production.refresh_from_db()
 
     assert production.live == new
     assert old.served_at is None
-    assert "v2 stays live, which is newer" in Event.objects.filter(subject_id=str(old.pk)).get().text
+    assert "not live: v2 is newer" in Event.objects.filter(subject_id=str(old.pk)).get().text
 
 
-def test_a_new_deployment_does_not_go_live_while_production_is_pinned(production: Environment) -> None:
+def test_new_deployment_does_not_go_live_while_production_is_pinned(production: Environment) -> None:
     good = DeploymentFactory(environment=production, hours_ago=48, version="v1")
     DeploymentFactory(environment=production, hours_ago=2, version="v2")
     lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
@@ -148,7 +148,7 @@ def test_a_new_deployment_does_not_go_live_while_production_is_pinned(production
 
     production.refresh_from_db()
     assert production.live == good
-    assert "production stays on v1" in Event.objects.filter(subject_id=str(fix.pk)).get().text
+    assert "production remains on v1" in Event.objects.filter(subject_id=str(fix.pk)).get().text
 
 
 def test_rolling_forward_lifts_pin(production: Environment) -> None:
@@ -173,23 +173,23 @@ def test_second_rollback_moves_pin(production: Environment) -> None:
     assert Pin.objects.get(lifted_at=None).deployment == older
 
 
-def test_a_deployment_of_another_environment_never_goes_live_here(production: Environment) -> None:
+def test_deployment_from_another_environment_cannot_go_live(production: Environment) -> None:
     elsewhere = DeploymentFactory(environment=EnvironmentFactory(service=production.service, name="staging"))
 
     with pytest.raises(InvalidInputError):
         lifecycle.record_went_live(production, elsewhere, by=SYSTEM, pinned=False)
 
 
-def test_the_same_reference_is_registered_once(production: Environment) -> None:
+def test_duplicate_reference_is_rejected(production: Environment) -> None:
     DeploymentFactory(environment=production, reference="dpl_x")
 
-    with pytest.raises(ApplicationError, match="registered in portal production already") as exc_info:
+    with pytest.raises(ApplicationError, match="already registered in portal production") as exc_info:
         DeploymentFactory(environment=production, reference="dpl_x")
 
     assert exc_info.value.status == 409
 
 
-def test_a_stakeholder_does_not_register_deployments(production: Environment, sam: Person) -> None:
+def test_stakeholder_cannot_register_deployments(production: Environment, sam: Person) -> None:
     with pytest.raises(ForbiddenError, match="register deployments"):
         lifecycle.register_deployment(production, by=sam, reference="dpl_1", version="v1")
 
@@ -230,7 +230,9 @@ def test_invalid_deployment_reports_field(production: Environment, fields: dict[
     assert exc_info.value.extra["field"] == field
 
 
-def test_a_deployment_is_marked_with_a_reason(production: Environment, ivo: Person, sam: Person) -> None:
+def test_marking_deployment_good_or_bad_requires_permission_and_logs_reason(
+    production: Environment, ivo: Person, sam: Person
+) -> None:
     release = DeploymentFactory(environment=production, version="v1")
 
     assert lifecycle.mark_good(release, by=ivo, reason="Four quiet days").good is True

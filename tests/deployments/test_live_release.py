@@ -94,9 +94,7 @@ def test_unregistered_release_is_discovered_with_commit(hosted_environment: Envi
     assert get_live_status(hosted_environment).source == "Vercel"
 
 
-def test_a_release_that_was_built_and_only_staged_is_not_live(
-    hosted_environment: Environment, simulators: Simulators, ivo: Person
-) -> None:
+def test_staged_release_is_not_live(hosted_environment: Environment, simulators: Simulators, ivo: Person) -> None:
     assert hosted_environment.live is not None
     call_vercel(
         simulators, "PATCH", f"/v9/projects/{get_project_id(hosted_environment)}", autoAssignCustomDomains=False
@@ -107,7 +105,7 @@ def test_a_release_that_was_built_and_only_staged_is_not_live(
 
     assert (response["version"], response["live"]) == ("v9.1.0", False)
     assert poll_host(hosted_environment).live == hosted_environment.live
-    assert list_live_events(hosted_environment) == list_live_events(hosted_environment)[:1]
+    assert len(list_live_events(hosted_environment)) <= 1, "only the first poll may log a live release"
 
 
 def test_release_promoted_at_host_is_live_and_logged(
@@ -121,8 +119,12 @@ def test_release_promoted_at_host_is_live_and_logged(
 
     assert live is not None
     assert (live.reference, live.version, live.discovered) == (reference, "v9.1.0", True)
-    line = f"v9.1.0 is live in portal production, says Vercel; before it was {before.version}. No rollback did it."
+    line = (
+        f"v9.1.0 is live in portal production according to Vercel (previously {before.version}). The change was "
+        "not made by a rollback."
+    )
     assert list_live_events(hosted_environment)[-1] == line
+    # Registering a discovered release renames it. Only a second registration is a duplicate.
     assert register(ivo, reference, "v9.1.0-named").json()["live"] is True
     assert lifecycle.Deployment.objects.get(reference=reference).version == "v9.1.0-named"
     assert register(ivo, reference, "v9.1.0-named").status_code == 409
@@ -135,6 +137,7 @@ def test_release_rolled_back_at_host_is_not_a_target_until_promoted(
     assert bad is not None
     bad.good = True
     bad.save()
+    # Roll back in Vercel. The simulator's "arrive" action completes the pending traffic switch.
     call_vercel(
         simulators,
         "POST",
@@ -143,9 +146,10 @@ def test_release_rolled_back_at_host_is_not_a_target_until_promoted(
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live != bad
     bad.refresh_from_db()
-    assert bad.rolled_back_by.startswith("somebody at Vercel on ")
+    assert bad.rolled_back_by.startswith("someone in Vercel on ")
     assert not any(target.known_good for target in list_targets(poll_host(hosted_environment), query_host=False))
 
+    # Promoting the release again clears its rolled-back mark.
     call_vercel(simulators, "POST", f"/v10/projects/{get_project_id(hosted_environment)}/promote/{bad.reference}")
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live == bad
@@ -159,7 +163,7 @@ def test_release_rolled_back_at_host_is_not_a_target_until_promoted(
     simulators.run_action("vercel", "arrive")
     assert poll_host(hosted_environment).live == earlier
     bad.refresh_from_db()
-    assert bad.rolled_back_by.startswith("somebody at Vercel on ")
+    assert bad.rolled_back_by.startswith("someone in Vercel on ")
 
 
 def test_rolling_release_is_live_with_its_percentage(hosted_environment: Environment, simulators: Simulators) -> None:
@@ -189,12 +193,14 @@ def test_pinned_is_reported_only_if_host_blocks_new_releases(
         hours_ago=99,
         good=True,
     )
+    # The portal recorded a rollback, but auto-promotion is still on: held, not pinned.
     simulators.run_action("vercel", "move", project=get_project_id(hosted_environment), deployment=old.reference)
     lifecycle.record_went_live(hosted_environment, old, by=SYSTEM, pinned=True)
     poll_host(hosted_environment)
     environment_json = make_api_client(ivo).get("/api/v1/services").json()["items"][0]["environments"][0]
     assert (environment_json["pinned"], environment_json["held"]["version"]) == (None, "old")
 
+    # A Vercel rollback turns auto-promotion off: pinned.
     call_vercel(
         simulators,
         "POST",
@@ -207,6 +213,7 @@ def test_pinned_is_reported_only_if_host_blocks_new_releases(
         environment_json["pinned"]["version"] == environment_json["live"]["version"] == hosted_environment.live.version
     )
 
+    # Promoting a newer release lifts the pin.
     newer = push_release(simulators, hosted_environment, "v9.1.0")
     call_vercel(simulators, "POST", f"/v10/projects/{get_project_id(hosted_environment)}/promote/{newer}")
     simulators.run_action("vercel", "arrive")
@@ -219,7 +226,7 @@ def test_unreachable_host_keeps_live_release_and_is_reported(hosted_environment:
     later = poll_host(hosted_environment)
 
     assert later.live == hosted_environment.live
-    assert "Vercel could not be asked: Vercel could not be reached" in get_live_status(later).warnings[0]
+    assert "Could not query Vercel: Could not connect to Vercel" in get_live_status(later).warnings[0]
     assert not get_live_status(later, timezone.now() + timedelta(minutes=2)).is_current
 
 
@@ -231,7 +238,7 @@ def test_public_url_determines_live_release_without_host(production: Environment
     assert observe_public_version(production, "v1").live == v1
     assert observe_public_version(production, "abcdef1").live == v2
     assert observe_public_version(production, "v3").live.version == "v3"
-    assert get_live_status(Environment.objects.get(pk=production.pk)).source == "the public address"
+    assert get_live_status(Environment.objects.get(pk=production.pk)).source == "the public URL"
 
 
 def test_mismatch_is_reported_when_public_url_serves_other_release(hosted_environment: Environment) -> None:
@@ -240,7 +247,7 @@ def test_mismatch_is_reported_when_public_url_serves_other_release(hosted_enviro
 
     assert later.live == hosted_environment.live
     assert get_live_status(later).warnings == (
-        f"The public address answers with v0.0.1, not with {hosted_environment.live}.",
+        f"The public URL is serving v0.0.1 instead of {hosted_environment.live}.",
     )
 
 
@@ -252,8 +259,8 @@ def test_reregistered_release_goes_live_again_without_host(production: Environme
 
 
 def test_pipeline_clock_skew_does_not_hide_later_release(production: Environment) -> None:
-    minutes = timedelta(minutes=9)
-    for version, ahead in (("v1", minutes), ("v2", timedelta()), ("v3", -minutes)):
+    skew = timedelta(minutes=9)
+    for version, ahead in (("v1", skew), ("v2", timedelta()), ("v3", -skew)):
         release = DeploymentFactory(environment=production, version=version, deployed_at=timezone.now() + ahead)
         assert Environment.objects.get(pk=production.pk).live == release
 
@@ -290,6 +297,7 @@ def test_unchanged_polls_use_constant_query_count(hosted_environment: Environmen
         with CaptureQueriesContext(connection) as queries:
             claimed = host_polling.poll_due()
         counts.append((claimed, len(queries)))
+    # Each entry is (environments polled, queries): four environments cost as many queries as one.
     assert counts == [(1, counts[0][1]), (4, counts[0][1])]
     ages = [timezone.now() - environment.live_seen_at for environment in Environment.objects.all()]
-    assert max(ages) < timedelta(seconds=5), "It is known how lately the host said so."
+    assert max(ages) < timedelta(seconds=5), "every poll must refresh live_seen_at"

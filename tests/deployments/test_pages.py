@@ -30,7 +30,7 @@ def get_text(response: Any) -> str:
     return " ".join(response.content.decode().split())
 
 
-def test_a_service_is_added_with_its_environment_by_forms(mavericks: Organisation, admin: Client) -> None:
+def test_service_and_environment_can_be_created_by_form(mavericks: Organisation, admin: Client) -> None:
     hosting = ConnectionFactory(organisation=mavericks, name="Vercel portal")
 
     create_response = admin.post("/services/new/", {"name": "Portal", "slug": "portal", "rto_minutes": 60})
@@ -78,7 +78,7 @@ def test_form_shows_field_errors(mavericks: Organisation, admin: Client, monkeyp
         private_url_response = admin.post("/services/portal/environments/new/", form_data)
 
     assert duplicate_response.status_code == 422
-    assert "already a service called “portal”" in get_text(duplicate_response)
+    assert "slug “portal” already exists" in get_text(duplicate_response)
     assert private_url_response.status_code == 422
     assert 'id="id_public_url_error"' in get_text(private_url_response)
     assert "Address not allowed" in get_text(private_url_response)
@@ -136,12 +136,12 @@ def test_page_shows_production_is_pinned(production: Environment, commander: Cli
 
     page = get_text(commander.get("/services/portal/"))
     assert "Production was rolled back to v2.30.4" in page
-    assert "Whether the host holds new releases back is not known." in page
+    assert "Could not determine whether auto-promotion is off at the hosting provider." in page
 
     production.pins.update(holds=True)
     page = get_text(commander.get("/services/portal/"))
-    assert "New releases of production are blocked." in page
-    assert "until somebody rolls forward" in page
+    assert "Releases to production are blocked." in page
+    assert "until someone rolls forward" in page
     assert f'href="/rollbacks/forward/{production.pk}/"' in page
 
 
@@ -162,9 +162,9 @@ def test_deployment_is_registered_and_marked_good_by_forms(production: Environme
     assert (release.good, release.flags) == (None, ["share", "fast"])
     assert release.migrations[0]["reversible"] is False
 
-    verdict = f"/services/portal/production/deployments/{release.pk}/verdict/"
-    assert commander.post(verdict, {"good": "yes"}).status_code == 422
-    commander.post(verdict, {"good": "yes", "reason": "Four quiet days"})
+    status_url = f"/services/portal/production/deployments/{release.pk}/verdict/"
+    assert commander.post(status_url, {"good": "yes"}).status_code == 422
+    commander.post(status_url, {"good": "yes", "reason": "Four quiet days"})
 
     release.refresh_from_db()
     assert release.good is True
@@ -176,7 +176,7 @@ def test_unparseable_migration_shows_field_error(production: Environment, comman
     response = commander.post(page, {"version": "v1", "reference": "dpl_1", "migrations": "drop tokens"})
 
     assert response.status_code == 422
-    assert "Write on each line" in get_text(response)
+    assert "Each line must contain an ID" in get_text(response)
 
 
 def test_other_tenants_and_stakeholders_cannot_make_changes(
@@ -215,7 +215,7 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
     commander.post(f"/freezes/{freeze.pk}/lifting/", {"reason": "Looked"})
     requester_html, approver_html = get_text(commander.get("/freezes/")), get_text(admin.get("/freezes/"))
     assert "You cannot approve your own request" in requester_html
-    assert "Approve: Allow rollbacks of portal production again" in approver_html
+    assert "Approve: Lift the freeze on rollbacks for portal production" in approver_html
     approval_request = Freeze.objects.get().approval_request
     vote = {"decision": "approve", "content_hash": approval_request.content_hash}
     admin.post(f"/approvals/{approval_request.pk}/votes/", vote)
@@ -224,8 +224,8 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
     assert "No active freezes" in get_text(admin.get("/freezes/"))
 
 
-def test_only_an_operator_is_offered_every_organisation(production: Environment, ada: Person) -> None:
-    assert "Every organisation" not in get_text(make_browser(ada).get("/freezes/"))
+def test_organisation_admin_is_not_offered_global_freeze(production: Environment, ada: Person) -> None:
+    assert "All organisations" not in get_text(make_browser(ada).get("/freezes/"))
     response = make_browser(ada).post("/freezes/", {"stops": "rollbacks", "where": "all", "reason": "x"})
 
     assert response.status_code == 422

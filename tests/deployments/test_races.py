@@ -46,6 +46,7 @@ def test_concurrent_releases_record_correct_previous_version(racer_pool: RacePoo
     first, second, third = (DeploymentFactory(environment=environment, hours_ago=hours) for hours in (3, 2, 1))
     live = partial(live_release.record_went_live, environment, by=SYSTEM, pinned=False)
     assert all(racer_pool.run_overlapping(partial(live, first), partial(live, second)))
+    # `third` is the newest deployment, so it was live before the race. Events are listed newest first.
     events = Event.objects.filter(organisation=team, details__previous__isnull=False).order_by("-seq")[:2]
     assert [event.details["previous"] for event in events] == [first.version, third.version]
 
@@ -82,7 +83,7 @@ def test_deactivating_voter_during_lift_vote_does_not_deadlock(racer_pool: RaceP
     assert freeze.lifted_at is None
 
 
-def test_an_older_draft_is_not_published_over_a_newer_one(racer_pool: RacePool, team: Organisation) -> None:
+def test_older_draft_is_not_published_over_newer_one(racer_pool: RacePool, team: Organisation) -> None:
     ServiceFactory(organisation=team)
     older = playbooks.create_draft(team, by=SYSTEM, content=PLAYBOOK)
     newer = playbooks.create_draft(team, by=SYSTEM, content=PLAYBOOK.replace("Tell the team", "Tell everybody"))
@@ -108,16 +109,17 @@ def test_two_workers_poll_each_host_once(
     ):  # the last two share a connection and its response
         EnvironmentFactory(service=ServiceFactory(organisation=team), connections={"hosting": connection})
 
-    def both_do(task: Callable[[], int]) -> tuple[int, int]:
-        """Return how many environments two workers took, and how often the host was asked about a project."""
+    def run_in_two_workers(task: Callable[[], int]) -> tuple[int, int]:
+        """Return the number of environments that the workers claimed and the number of project requests sent."""
         before = _count_project_requests(simulators)
         claimed_counts = [outcome.value for _ in range(2) for outcome in racer_pool.run_simultaneously(task, task)]
         return sum(claimed_counts), _count_project_requests(simulators) - before
 
     host_polling.poll_due()  # the first poll also fetches details of new deployments
     Environment.objects.update(next_poll_at=None)
-    assert both_do(host_polling.poll_due) == (3, 2)
-    assert both_do(target_probe.probe_due_environments) == (3, 2)
+    # Three environments are claimed, with one request for each of the two connections.
+    assert run_in_two_workers(host_polling.poll_due) == (3, 2)
+    assert run_in_two_workers(target_probe.probe_due_environments) == (3, 2)
 
 
 def _count_project_requests(simulators: Simulators) -> int:

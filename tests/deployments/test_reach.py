@@ -55,14 +55,18 @@ def test_database_still_counts_as_production_after_credentials_change(team: Orga
 
 
 def test_pages_warn_when_connection_shares_production_target(team: Organisation) -> None:
+    # The factory's default project is prj_1 in team_1. A project given by name may or may not be the same one.
     production_connection = ConnectionFactory(organisation=team, name="Vercel")
     second = ConnectionFactory(organisation=team, name="Try", settings={"project_id": "prj_1", "team_id": "team_1"})
     by_name = ConnectionFactory(organisation=team, name="By name", settings={"project_id": "shop"})
     create_environment(team, "production", hosting=production_connection)
     browser = sign_in(PersonFactory(organisation=team, roles=["technical-lead"]))
-    warning = "Leads to the same account or project as “Vercel”, used in production."
+    warning = "Targets the same account or project as the production connection “Vercel”."
     html = browser.get("/connections/").content.decode()
-    assert (html.count(warning), html.count("May lead to the same account or project as “Vercel”")) == (1, 1)
+    assert (
+        html.count(warning),
+        html.count("May target the same account or project as the production connection “Vercel”"),
+    ) == (1, 1)
     assert warning in browser.get(f"/connections/{second.pk}/").content.decode()
     assert "Check both" in browser.get(f"/connections/{by_name.pk}/").content.decode()
     assert warning not in browser.get(f"/connections/{production_connection.pk}/").content.decode()

@@ -65,14 +65,14 @@ def cast_vote(approval_request: ApprovalRequest, by: Person, decision: str = "ap
 def test_gate_blocks_with_reason_after_rollback(pinned: Environment) -> None:
     assert not gate_passes(pinned)
     assert "was rolled back to v1" in get_gate_reasons(pinned)
-    assert "nobody has asked yet" in get_gate_reasons(pinned)
+    assert "Approval has not been requested" in get_gate_reasons(pinned)
     assert gate_passes(pinned, "v1")
 
 
 def test_gate_passes_after_approval(pinned: Environment, ivo: Person, tess: Person) -> None:
     approval_request = request_redeploy(pinned, ivo)
     assert not gate_passes(pinned)
-    assert "Ivo has asked, and it waits" in get_gate_reasons(pinned)
+    assert "The request from Ivo is pending" in get_gate_reasons(pinned)
     cast_vote(approval_request, tess)
     assert gate_passes(pinned)
     assert not gate_passes(pinned, "v4")
@@ -87,7 +87,7 @@ def test_requester_cannot_approve(pinned: Environment, ivo: Person, tess: Person
 
 
 def test_request_requires_another_approver(pinned: Environment, ivo: Person) -> None:
-    with pytest.raises(ApplicationError, match="Nobody else here may approve"):
+    with pytest.raises(ApplicationError, match="No other user can approve"):
         request_redeploy(pinned, ivo)
 
 
@@ -100,10 +100,10 @@ def test_rejection_blocks_gate_and_allows_new_request(pinned: Environment, ivo: 
 
 def test_duplicate_request_for_version_is_rejected(pinned: Environment, ivo: Person, tess: Person) -> None:
     approval_request = request_redeploy(pinned, ivo)
-    with pytest.raises(ApplicationError, match="waits for an answer"):
+    with pytest.raises(ApplicationError, match="already has a pending approval request"):
         request_redeploy(pinned, tess)
     cast_vote(approval_request, tess)
-    with pytest.raises(ApplicationError, match="allowed already"):
+    with pytest.raises(ApplicationError, match="is already approved"):
         request_redeploy(pinned, tess)
     assert request_redeploy(pinned, ivo, "v4").state == "open"
 
@@ -119,7 +119,7 @@ def test_rolling_forward_opens_gate(pinned: Environment, ivo: Person, tess: Pers
     fixed = DeploymentFactory(environment=pinned, version="v3")
     lifecycle.record_went_live(pinned, fixed, by=SYSTEM, pinned=False)
     assert gate_passes(pinned)
-    with pytest.raises(ApplicationError, match="No rollback holds"):
+    with pytest.raises(ApplicationError, match="is not blocked by a rollback"):
         request_redeploy(pinned, ivo)
 
 
@@ -137,7 +137,7 @@ def test_rule_sets_required_approvers(pinned: Environment, ivo: Person, tess: Pe
     assert gate_passes(pinned)
 
 
-def test_a_release_freeze_still_holds(pinned: Environment, ivo: Person, tess: Person) -> None:
+def test_deployment_freeze_blocks_approved_redeployment(pinned: Environment, ivo: Person, tess: Person) -> None:
     cast_vote(request_redeploy(pinned, ivo), tess)
     lifecycle.freeze(
         ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The cause is not known"
@@ -148,7 +148,7 @@ def test_a_release_freeze_still_holds(pinned: Environment, ivo: Person, tess: Pe
 def test_approvers_see_root_cause_and_evidence(pinned: Environment, ivo: Person, tess: Person) -> None:
     facts = {fact.label: fact.text for fact in questions.get_facts(request_redeploy(pinned, ivo))}
     assert facts["Root cause"] == CAUSE["root_cause"]
-    assert facts["What was changed and tested"] == CAUSE["evidence"]
+    assert facts["Changes and tests"] == CAUSE["evidence"]
     assert facts["Rolled back to"] == "v1 in portal production"
 
 
@@ -198,4 +198,4 @@ def test_redeployment_is_requested_by_form(pinned: Environment, ivo: Person, tes
     assert client.post(page, {"version": "v3", **CAUSE}).status_code == 302
     html = compact_html(make_browser(tess).get(page))
     assert CAUSE["root_cause"] in html
-    assert "Read and decide" in html
+    assert "Review request" in html

@@ -32,13 +32,15 @@ def tom(mavericks):
 def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, tom, sam) -> None:
     until = timezone.now() + HOUR
     reservation = reservations.reserve(staging, by=tom, reason="Agencies look at it.", until=until)
-    with pytest.raises(ApplicationError, match="in use by Tom until"):
+    with pytest.raises(ApplicationError, match="reserved by Tom until"):
         reservations.reserve(staging, by=ivo, reason="A hotfix", until=until)
+    # Ivo can request it from Tom, but not twice in a row.
     client = make_browser(ivo)
-    assert "Ask Tom for it" in client.get("/services/portal/").content.decode()
+    assert "Send request to Tom" in client.get("/services/portal/").content.decode()
     assert client.post("/services/portal/staging/wishes/", {"reason": "A hotfix"}).status_code == 302
-    with pytest.raises(ApplicationError, match="moment ago"):
+    with pytest.raises(ApplicationError, match="You recently sent Tom a request"):
         reservations.request_from_holder(staging, by=ivo, reason="Now")
+    # Ivo cannot release Tom's reservation, and a stakeholder cannot reserve.
     with pytest.raises(ForbiddenError):
         reservations.release(reservation, by=ivo)
     with pytest.raises(ForbiddenError):
@@ -53,7 +55,7 @@ def test_reservation_expires(staging, production, ivo, tom) -> None:
     assert reservations.get_active_reservation(staging) is None
     reservations.reserve(staging, by=ivo, reason="A hotfix", until=timezone.now() + HOUR)
     assert Reservation.objects.filter(released_at=None).count() == 1
-    with pytest.raises(InvalidInputError, match="customers"):
+    with pytest.raises(InvalidInputError, match="Production environments cannot be reserved"):
         reservations.reserve(production, by=ivo, reason="Mine", until=timezone.now() + HOUR)
 
 
@@ -76,6 +78,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
         window_summary.migrations,
     ) == (["v2"], ["new-links"], ["0042"])
     assert find_window(inside) == window
+    # Windows cannot overlap; the error names the existing one.
     with pytest.raises(ApplicationError, match="Portal v2"):
         plan_window(production, by=tom, name="Another", starts_at=now, ends_at=now + 3 * HOUR)
     with pytest.raises(ForbiddenError):
@@ -90,4 +93,4 @@ def test_window_more_than_a_year_away_is_rejected(production, tom, year) -> None
     form_data = {"name": "Portal v2", "starts_at": f"{year}-12-31T09:00", "ends_at": f"{year}-12-31T17:00"}
     page = make_browser(tom).post("/services/portal/production/windows/", form_data)
     assert page.status_code == 422
-    assert "more than a year away" in page.content.decode()
+    assert "within one year" in page.content.decode()

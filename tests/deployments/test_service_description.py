@@ -50,7 +50,7 @@ def test_form_links_dependencies_to_internal_services(production, mavericks, ada
         ("Accounts", "accounts"),
         ("PDFKit", None),
     ]
-    assert "depends on it" in " ".join(client.get(f"/services/{other.slug}/").content.decode().split())
+    assert "depends on this service" in " ".join(client.get(f"/services/{other.slug}/").content.decode().split())
     with pytest.raises(ForbiddenError):
         change_service(other, by=ivo, audience="Everybody")
     with pytest.raises(InvalidInputError, match="itself"):

@@ -70,8 +70,8 @@ def test_targets_are_newest_first_with_rejection_reasons(production: Environment
     assert [
         (candidate.deployment.version, candidate.known_good, candidate.rejection_reason) for candidate in targets
     ] == [
-        ("v3", False, "It is what runs now."),
-        ("v2", False, "Nobody has marked it as good."),
+        ("v3", False, "Currently live."),
+        ("v2", False, "Not marked as known good."),
         ("v1", True, ""),
     ]
 
@@ -111,13 +111,13 @@ def test_older_target_is_found_when_host_paginates(hosted_environment: Environme
 def test_target_is_required_when_none_is_known_good(production: Environment) -> None:
     DeploymentFactory(environment=production)
 
-    with pytest.raises(InvalidInputError, match="No earlier deployment is known to be good") as exc_info:
+    with pytest.raises(InvalidInputError, match="No earlier known good deployment") as exc_info:
         resolve_target(production, "", timezone.now())
 
     assert exc_info.value.extra["field"] == "target"
 
 
-def test_a_target_is_named_by_id_reference_or_version(production: Environment) -> None:
+def test_target_can_be_given_by_id_reference_or_version(production: Environment) -> None:
     expected = DeploymentFactory(environment=production, reference="dpl_x", version="v1")
 
     for name in (str(expected.pk), "dpl_x", " v1 "):
@@ -130,7 +130,7 @@ def test_ambiguous_name_is_rejected(production: Environment, references: tuple[s
         DeploymentFactory(environment=production, version="v1", reference=reference) for reference in references
     )
 
-    with pytest.raises(InvalidInputError, match="Give its id") as exc_info:
+    with pytest.raises(InvalidInputError, match="Specify the deployment ID") as exc_info:
         resolve_target(production, "v1")
 
     assert exc_info.value.code == "ambiguous"
@@ -146,7 +146,7 @@ def test_foreign_and_unknown_targets_give_same_error(production: Environment) ->
             resolve_target(production, name)
         errors.append((exc_info.value.code, exc_info.value.message))
 
-    assert set(errors) == {("unknown_reference", "target: there is no such thing here.")}
+    assert set(errors) == {("unknown_reference", "target: no matching deployment found.")}
 
 
 def test_host_listing_determines_usability(hosted_environment: Environment, simulators: Simulators) -> None:
@@ -160,7 +160,7 @@ def test_host_listing_determines_usability(hosted_environment: Environment, simu
 
     assert (targets["there"].usable, targets["there"].state) == (True, "usable")
     assert targets["gone"].usable is False
-    assert "no longer lists it" in targets["gone"].usable_reason
+    assert "no longer lists this deployment as ready" in targets["gone"].usable_reason
 
 
 def test_targets_are_listed_while_host_is_unreachable(mavericks: Organisation) -> None:
@@ -175,7 +175,7 @@ def test_targets_are_listed_while_host_is_unreachable(mavericks: Organisation) -
     newer, older = list_targets(environment)
 
     assert (older.known_good, older.usable, older.state) == (True, None, "unknown")
-    assert probe_targets(environment).problem.startswith("Vercel could not be reached")
+    assert probe_targets(environment).problem.startswith("Could not connect to Vercel")
 
 
 def test_probe_stores_host_response(hosted_environment: Environment) -> None:
@@ -185,12 +185,13 @@ def test_probe_stores_host_response(hosted_environment: Environment) -> None:
     old = DeploymentFactory(environment=hosted_environment, reference=reference, version="old", hours_ago=50)
     assert old.served_at is None
 
+    # The second call finds nothing due.
     assert probe_due_environments() == 1
     assert probe_due_environments() == 0
 
     old.refresh_from_db()
     hosted_environment.refresh_from_db()
-    assert (old.usable, old.usable_reason) == (True, "Ready at Vercel.")
+    assert (old.usable, old.usable_reason) == (True, "Available on Vercel.")
     assert old.checked_at is not None
     assert old.served_at is not None
     assert hosted_environment.host_report["live"]
@@ -204,7 +205,7 @@ def test_page_shows_release_served_by_host_over_registered_one(hosted_environmen
 
     assert hosted_environment.live.reference == host.live.reference
     assert f"<b data-live>{hosted_environment.live.version}</b>" in page
-    assert "Seen by Vercel" in page
+    assert "Reported by Vercel" in page
 
 
 def test_blue_and_green_are_shown_with_traffic_shares(
@@ -216,8 +217,8 @@ def test_blue_and_green_are_shown_with_traffic_shares(
     DeploymentFactory(environment=hosted_environment, reference=canary, version="v-new")
     lifecycle.record_went_live(hosted_environment, old, by=SYSTEM, pinned=False)
     page = compact_html(make_browser(ivo).get("/services/portal/"))
-    assert "Blue: <b>v-old</b> takes 100&nbsp;%" in page
-    assert "Green: <b>v-new</b> takes 0&nbsp;%, and stands by" in page
+    assert "Blue: <b>v-old</b> 100% of traffic" in page
+    assert "Green: <b>v-new</b> 0% (standby)" in page
 
     simulators.update_settings("vercel", rolling_release={"deployment": canary, "percent": 25})
     hosted.clear_cache()
@@ -263,7 +264,7 @@ def test_stale_host_response_is_not_a_mismatch(hosted_environment: Environment, 
 
     lifecycle.record_went_live(hosted_environment, release, by=SYSTEM, pinned=True)
 
-    assert "in doubt" not in make_browser(ivo).get("/services/portal/").content.decode()
+    assert "Could not confirm the live release" not in make_browser(ivo).get("/services/portal/").content.decode()
 
 
 def test_failed_probe_keeps_usability(hosted_environment: Environment, simulators: Simulators) -> None:
@@ -298,11 +299,13 @@ def test_release_just_before_issue_is_top_suspect(production: Environment) -> No
     ranked = list_suspects(production, started_at)
 
     assert [suspect.deployment.version for suspect in ranked] == ["v3", "v2", "v4"]
-    assert ranked[0].reason == ("The issue began 3 min 40 s after v3 went live. It brought 1 flag and 1 migration.")
-    assert "only if that time is not exact" in ranked[2].reason
+    assert ranked[0].reason == (
+        "The issue started 3m 40s after v3 went live. The release included 1 flag and 1 migration."
+    )
+    assert "can only be the cause if the start time is inaccurate" in ranked[2].reason
 
 
-def test_a_release_that_went_live_again_since_is_still_the_suspect(production: Environment) -> None:
+def test_release_that_was_rolled_back_and_redeployed_is_still_top_suspect(production: Environment) -> None:
     started_at = timezone.now() - timedelta(minutes=50)
     good = DeploymentFactory(environment=production, version="v1", hours_ago=9)
     bad = DeploymentFactory(environment=production, version="v2", deployed_at=started_at - timedelta(minutes=4))
@@ -312,18 +315,18 @@ def test_a_release_that_went_live_again_since_is_still_the_suspect(production: E
     assert [candidate.deployment.version for candidate in list_suspects(production, started_at)] == ["v2", "v1"]
 
 
-def test_the_last_release_is_a_suspect_however_old(production: Environment) -> None:
+def test_latest_release_is_a_suspect_regardless_of_age(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=24 * 90)
 
     assert [candidate.deployment for candidate in list_suspects(production, timezone.now())] == [old]
 
 
-def test_a_rollback_makes_its_target_the_live_one(production: Environment) -> None:
+def test_rollback_target_is_listed_as_live_after_rollback(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=9, good=True)
     DeploymentFactory(environment=production)
     lifecycle.record_went_live(production, old, by=SYSTEM, pinned=True)
     production.refresh_from_db()
 
     assert [candidate.rejection_reason for candidate in list_targets(production) if candidate.is_live] == [
-        "It is what runs now."
+        "Currently live."
     ]

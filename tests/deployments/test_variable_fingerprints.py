@@ -16,6 +16,7 @@ from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
+# The three newest deployments in the Vercel simulator's seed. Only LIVE changed a variable, SHARE_SIGNING_KEY_ID.
 LIVE, BEFORE, OLDER = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"
 
 
@@ -64,6 +65,7 @@ def test_probe_detects_changed_variables(hosted_environment: Environment, ada: P
 def test_variable_values_are_not_stored(hosted_environment: Environment) -> None:
     sync_variables(hosted_environment)
     text = json.dumps([get_deployment(hosted_environment, reference).variables for reference in (LIVE, BEFORE, OLDER)])
+    # Fragments of the seeded variable values.
     assert "re_simulated" not in text
     assert "motion-mavericks.example" not in text
 
@@ -72,13 +74,12 @@ def test_fingerprints_differ_between_organisations(hosted_environment: Environme
     elsewhere = create_vercel_environment(OrganisationFactory(slug="elsewhere"), simulators)
     sync_variables(hosted_environment)
     sync_variables(elsewhere)
-    own_variables, foreign_variables = (
-        get_deployment(variable, LIVE).variables["seen"] for variable in (hosted_environment, elsewhere)
-    )
+    own_variables = get_deployment(hosted_environment, LIVE).variables["seen"]
+    foreign_variables = get_deployment(elsewhere, LIVE).variables["seen"]
     assert [variable["name"] for variable in own_variables] == [variable["name"] for variable in foreign_variables]
-    assert {variable["fingerprint"] for variable in own_variables} & {
-        variable["fingerprint"] for variable in foreign_variables
-    } == {""}
+    own_fingerprints = {variable["fingerprint"] for variable in own_variables}
+    foreign_fingerprints = {variable["fingerprint"] for variable in foreign_variables}
+    assert own_fingerprints & foreign_fingerprints == {""}, "only the empty fingerprint may be shared"
 
 
 def test_variables_are_fetched_once_per_release(hosted_environment: Environment) -> None:
@@ -120,7 +121,9 @@ def test_key_rotation_refetches_fingerprints_before_comparing(
     monkeypatch.setattr(variable_fingerprints, "BATCH_SIZE", 1)
     assert sync_variables(hosted_environment) == 1
     assert get_deployment(hosted_environment, LIVE).variables["seen"] != original_variables
-    assert get_deployment(hosted_environment, LIVE).env_changes == [], "the one before is still under the old key"
+    assert get_deployment(hosted_environment, LIVE).env_changes == [], (
+        "the previous release's fingerprints still use the old key"
+    )
     assert sync_variables(hosted_environment) == 1
     assert [variable["name"] for variable in get_deployment(hosted_environment, LIVE).env_changes] == [
         "SHARE_SIGNING_KEY_ID"

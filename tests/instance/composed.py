@@ -1,7 +1,7 @@
 """Runs the commands of docker-compose.yml as the containers would, without Docker.
 
-Only what Docker itself provides is replaced: the addresses of the servers, the published port, /tmp, and the
-folder with the client of Postgres.
+Only what Docker itself provides is replaced: the server URLs, the published port, /tmp, and the directory of the
+Postgres client binaries.
 """
 
 import os

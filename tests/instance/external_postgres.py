@@ -77,7 +77,7 @@ class ExternalPostgres:
             self.server.stop(signal.SIGINT)
 
     def run(self, *command: str | Path) -> str:
-        """Run a command with the URLs of this server and the portal's client programs. Return its output."""
+        """Run a command with the URLs of this server and the portal's client binaries. Return its output."""
         env = {
             **os.environ,
             **environment.build_database_urls(self.sockets, PASSWORDS),

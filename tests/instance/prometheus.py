@@ -43,4 +43,4 @@ def wait_for_alerts(base_url: str, *names: str) -> None:
             return False
         return {alert["labels"]["alertname"] for alert in alerts if alert["state"] == "firing"} == set(names)
 
-    eventually(alerts_match, within=60, description=f"{' and '.join(names) or 'silence'} at Prometheus")
+    eventually(alerts_match, within=60, description=f"{' and '.join(names) or 'no alerts'} at Prometheus")

@@ -28,25 +28,25 @@ from tests.instance.watching import SupervisorProcess, eventually
 from tests.simulators import send_request
 
 FORBIDDEN_STATEMENTS = {
-    "change a record": "UPDATE timeline_event SET text = 'nothing happened'",
-    "change a hash": "UPDATE timeline_event SET hash = previous_hash",
-    "remove a record": "DELETE FROM timeline_event",
-    "empty the record": "TRUNCATE timeline_event CASCADE",
-    "move the head": "UPDATE timeline_head SET seq = 0",
-    "remove the head": "DELETE FROM timeline_head",
-    "forge a head": "INSERT INTO timeline_head SELECT id, 7, 'x' FROM accounts_organisation",
-    "empty the heads": "TRUNCATE timeline_head CASCADE",
-    "switch a trigger off": "ALTER TABLE timeline_event DISABLE TRIGGER event_never_changes",
-    "switch every trigger off": "ALTER TABLE timeline_event DISABLE TRIGGER ALL",
+    "update an event": "UPDATE timeline_event SET text = 'nothing happened'",
+    "update a hash": "UPDATE timeline_event SET hash = previous_hash",
+    "delete an event": "DELETE FROM timeline_event",
+    "truncate the events": "TRUNCATE timeline_event CASCADE",
+    "update the chain head": "UPDATE timeline_head SET seq = 0",
+    "delete the chain head": "DELETE FROM timeline_head",
+    "forge a chain head": "INSERT INTO timeline_head SELECT id, 7, 'x' FROM accounts_organisation",
+    "truncate the chain heads": "TRUNCATE timeline_head CASCADE",
+    "disable a trigger": "ALTER TABLE timeline_event DISABLE TRIGGER event_never_changes",
+    "disable all triggers": "ALTER TABLE timeline_event DISABLE TRIGGER ALL",
     "drop a trigger": "DROP TRIGGER event_is_chained ON timeline_event",
-    "play a replica": "SET session_replication_role = replica",
-    "rewrite the chaining": "CREATE OR REPLACE FUNCTION timeline_chain() RETURNS trigger LANGUAGE sql AS ''",
-    "say that it erases": "SELECT set_config('app.erases', 'on', false); UPDATE timeline_event SET text = 'nothing'",
-    "take words out by hand": """SELECT timeline_erase(id, id, 'x', '.', '[{"find": "a", "put": "o", "how": "g"}]',
+    "skip triggers as a replica": "SET session_replication_role = replica",
+    "replace the chaining function": "CREATE OR REPLACE FUNCTION timeline_chain() RETURNS trigger LANGUAGE sql AS ''",
+    "set the erasure flag": "SELECT set_config('app.erases', 'on', false); UPDATE timeline_event SET text = 'nothing'",
+    "call timeline_erase": """SELECT timeline_erase(id, id, 'x', '.', '[{"find": "a", "put": "o", "how": "g"}]',
         '[]', 0, 99) FROM accounts_organisation""",
-    "shadow the record": "CREATE TABLE public.mine (id int)",
+    "create a table": "CREATE TABLE public.mine (id int)",
     "become the owner": "SET ROLE portal_owner",
-    "drop the record": "DROP TABLE timeline_event CASCADE",
+    "drop the events table": "DROP TABLE timeline_event CASCADE",
 }
 FORGED_EVENT_SQL = """
 INSERT INTO timeline_event (id, organisation_id, kind, text, details, visibility, actor_name, subject_kind, subject_id,
@@ -78,7 +78,7 @@ def compose(clean_env: dict[str, str]) -> Iterator[Compose]:
         folder = data_dir.parent / "product"
         (folder / "bin").mkdir(parents=True)
         subprocess.run([shutil.copy(ROOT / "bin" / "secrets", folder / "bin")], capture_output=True, check=True)
-        secrets = dict(connection.split("=", 1) for connection in (folder / ".env").read_text().splitlines())
+        secrets = dict(line.split("=", 1) for line in (folder / ".env").read_text().splitlines())
         secrets["UVICORN_TIMEOUT_LAME_DUCK"] = "50"
         secrets["METRICS_TOKEN"] = "only-for-prometheus"
         secrets["LOG_FORMAT"] = "json"
@@ -105,10 +105,11 @@ def prepare_env(compose: Compose) -> dict[str, str]:
 def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Compose) -> None:
     running = {name: compose.start(name) for name in ("web", "worker")}
     try:
-        eventually(lambda: compose.is_healthy("web"), within=120, description="health of web")
-        eventually(lambda: compose.is_healthy("worker"), description="health of the worker")
+        eventually(lambda: compose.is_healthy("web"), within=120, description="a healthy web process")
+        eventually(lambda: compose.is_healthy("worker"), description="a healthy worker")
         with run_prometheus(compose.folder, build_prometheus_config(compose)) as prometheus_url:
             wait_for_alerts(prometheus_url)
+            # Killing the worker fires the alert, and restarting it clears the alert.
             running["worker"].kill()
             running["worker"].wait()
             age_worker_heartbeat(compose)
@@ -116,12 +117,13 @@ def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Co
             assert not compose.is_healthy("worker")
             running["worker"] = compose.start("worker")
             wait_for_alerts(prometheus_url)
-            eventually(lambda: compose.is_healthy("worker"), description="health of the worker")
-        eventually(lambda: has_sigterm_handler(running["worker"]), description="Celery's own start")
+            eventually(lambda: compose.is_healthy("worker"), description="a healthy worker")
+        eventually(lambda: has_sigterm_handler(running["worker"]), description="Celery's SIGTERM handler")
+        # After SIGTERM, the web process fails its readiness check but keeps serving.
         running["web"].send_signal(signal.SIGTERM)
-        eventually(lambda: get_readiness(compose) == (503, True), description="503 of the web process that is to end")
+        eventually(lambda: get_readiness(compose) == (503, True), description="503 from /readyz during shutdown")
         assert send_request(f"http://localhost:{compose.port}/accounts/login/").status == 200, (
-            "it answers everybody meanwhile"
+            "requests must still be served while draining"
         )
     finally:
         running["web"].send_signal(signal.SIGINT)  # skips the load balancer drain delay
@@ -133,7 +135,7 @@ def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Co
     assert "Warm shutdown" in worker_log, worker_log
     assert "Traceback" not in worker_log, worker_log
     web_log = [json.loads(line) for line in (compose.folder / "web.log").read_text().splitlines()]
-    assert {line["level"] for line in web_log} == {"info"}, "to start and to end is no error"
+    assert {line["level"] for line in web_log} == {"info"}, "startup and shutdown must not log warnings or errors"
     assert all(json.loads(line) for line in worker_log.splitlines() if line and "Warm shutdown" not in line)
 
 
@@ -210,15 +212,17 @@ def test_interrupted_preparation_is_completed(prepare_env: dict[str, str]) -> No
 
 
 def test_app_role_cannot_modify_audit_log(prepare_env: dict[str, str]) -> None:
-    assert get_sqlstates(prepare_env["DATABASE_URL"], FORBIDDEN_STATEMENTS) == dict.fromkeys(
-        FORBIDDEN_STATEMENTS, "42501"
-    )
+    insufficient_privilege = "42501"
+    sqlstates = get_sqlstates(prepare_env["DATABASE_URL"], FORBIDDEN_STATEMENTS)
+    assert sqlstates == dict.fromkeys(FORBIDDEN_STATEMENTS, insufficient_privilege)
 
 
 def test_app_role_can_erase_only_through_erase_person(prepare_env: dict[str, str]) -> None:
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
         connection.execute("SELECT set_config('app.erases', 'on', false)")
-        assert connection.execute("SELECT erases()").fetchone() == (False,), "only a function of the owner's can say so"
+        assert connection.execute("SELECT erases()").fetchone() == (False,), (
+            "the flag only takes effect inside the owner's function"
+        )
         with pytest.raises(psycopg.Error, match="Only somebody without access"):
             connection.execute("SELECT erase_person(id) FROM accounts_person")
     output = run_manage({**prepare_env, "DATABASE_OWNER_URL": ""}, "shell", "--no-imports", "-c", ERASE_PERSON_SCRIPT)
@@ -227,7 +231,8 @@ def test_app_role_can_erase_only_through_erase_person(prepare_env: dict[str, str
 
 
 def test_triggers_stop_owner_from_modifying_audit_log(prepare_env: dict[str, str]) -> None:
-    actions = ("change a record", "change a hash", "remove a record", "empty the record", "say that it erases")
+    actions = ("update an event", "update a hash", "delete an event", "truncate the events", "set the erasure flag")
+    # RG011 is the SQLSTATE that the audit log triggers raise.
     assert get_sqlstates(prepare_env["DATABASE_OWNER_URL"], actions) == dict.fromkeys(actions, "RG011")
 
 
@@ -239,7 +244,7 @@ def test_database_assigns_sequence_and_hash_to_inserted_event(prepare_env: dict[
         connection.commit()
         event = connection.execute("SELECT seq, previous_hash FROM timeline_event WHERE text = 'forged'").fetchone()
     assert event == (old_head[0] + 1, old_head[1])
-    assert "The record is whole" in run_manage({**prepare_env, "DATABASE_OWNER_URL": ""}, "audit", "verify")
+    assert "The audit log is intact" in run_manage({**prepare_env, "DATABASE_OWNER_URL": ""}, "audit", "verify")
 
 
 def test_doctor_reports_app_role_as_unprivileged(prepare_env: dict[str, str]) -> None:
@@ -251,7 +256,9 @@ def test_doctor_reports_app_role_as_unprivileged(prepare_env: dict[str, str]) ->
         timeout=180,
         env={**prepare_env, "DATABASE_OWNER_URL": ""},
     )
-    assert "The application's role owns nothing and cannot change the record." in result.stdout, result.stderr
+    assert "The application's database role owns no tables and cannot modify the audit log." in result.stdout, (
+        result.stderr
+    )
 
 
 def test_row_level_security_limits_app_role_to_one_organisation(prepare_env: dict[str, str]) -> None:
@@ -259,7 +266,7 @@ def test_row_level_security_limits_app_role_to_one_organisation(prepare_env: dic
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
         organisation_row = connection.execute("SELECT id FROM accounts_organisation WHERE slug = 'a-team'").fetchone()
         assert organisation_row
-        assert connection.execute(count_sql).fetchone() == (2,), "workers and commands work for everybody"
+        assert connection.execute(count_sql).fetchone() == (2,), "workers and commands see all organisations"
         connection.execute("SELECT set_config('app.organisation', %s, false)", [str(organisation_row[0])])
         assert connection.execute(count_sql).fetchone() == (1,)
         assert connection.execute("SELECT DISTINCT organisation_id FROM timeline_event").fetchall() == [

@@ -17,41 +17,45 @@ def test_backup_restores_into_new_data_directory(data_dir: Path, clean_env: dict
     backup_file, target_args = tmp_path / "all.tar", ["--data-dir", str(data_dir / "copy")]
     source_args = ["--data-dir", str(data_dir / "first")]
     data_dir.mkdir(mode=0o711)
+    # Back up an instance with one organisation.
     create_result = run_portal(
         clean_env, "organisation", "create", "acme", "--name", "Acme", "--admin", "ada@acme.example", *source_args
     )
     assert create_result.returncode == 0, create_result.stderr
     zoe = ("zoe@acme.example", "--organisation", "acme")
     assert run_portal(clean_env, "person", "create", *zoe, *source_args).returncode == 0
-    assert "It holds the keys" in run_portal(clean_env, "backup", str(backup_file), *source_args).stderr
+    assert (
+        "The file contains the encryption keys"
+        in run_portal(clean_env, "backup", str(backup_file), *source_args).stderr
+    )
     assert backup_file.stat().st_mode & 0o077 == 0
 
+    # Restore into an empty data directory.
     restore_result = run_portal(clean_env, "restore", str(backup_file), *target_args)
     assert "1 organisations" in restore_result.stdout, restore_result.stderr
-    assert "Whoever was erased after that moment is back" in restore_result.stdout
+    assert "Any users erased after the backup was created have been restored" in restore_result.stdout
     source_keys, restored_keys = (DataDir(data_dir / name).keys.read_text().splitlines() for name in ("first", "copy"))
     assert [line for line in restored_keys if line.startswith("ENCRYPTION")] == [
         line for line in source_keys if line.startswith("ENCRYPTION")
     ]
     assert run_portal(clean_env, "audit", "verify", *target_args).returncode == 0
 
+    # Erase a user, then restore over the existing data. The user must be erased again.
     assert run_portal(clean_env, "person", "erase", *zoe, "--yes", *target_args).returncode == 0
-    second_restore = run_portal(
-        clean_env, "restore", str(backup_file), "--yes", *target_args
-    )  # overwrites the existing data
+    second_restore = run_portal(clean_env, "restore", str(backup_file), "--yes", *target_args)
     assert "rollbacks are frozen" in second_restore.stdout, second_restore.stderr
-    assert "was in the backup, and is erased again" in second_restore.stdout
+    assert "was restored from the backup and erased again" in second_restore.stdout
     instance_query = run_portal(
         clean_env, *target_args, "dbshell", "--", "-Atc", "SELECT instance FROM rollbacks_knownkeys"
     )
     assert instance_query.stdout.strip() == DataDir(data_dir / "copy").instance_id, (
-        "under the name of the first, no web process starts"
+        "the web process cannot start with the source's instance ID"
     )
 
 
 def test_restore_aside_is_rejected_without_separate_postgres(tmp_path: Path) -> None:
     """In a container `manage.py` is called directly, without the wrapper that creates the separate folder."""
-    with pytest.raises(CommandError, match=r"--aside needs a Postgres of its own.* Nothing was changed"):
+    with pytest.raises(CommandError, match=r"--aside requires a temporary PostgreSQL server.* Nothing was changed"):
         call_command("restore", tmp_path / "all.tar", "--aside", "--yes")
 
 
@@ -59,7 +63,7 @@ def test_full_disk_is_not_reported_as_corrupt_backup(tmp_path: Path) -> None:
     with tarfile.open(tmp_path / "whole.tar", "w"):
         pass
     with (
-        pytest.raises(CommandError, match=r"has no room to unpack .* Nothing was changed"),
+        pytest.raises(CommandError, match=r"Not enough space in .* Nothing was changed"),
         _open_archive(tmp_path / "whole.tar"),
     ):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -70,5 +74,5 @@ def test_restoring_invalid_file_creates_nothing(data_dir: Path, clean_env: dict[
     file.write_bytes(b"half a backup")
     result = run_portal(clean_env, "restore", str(file), "--data-dir", str(data_dir))
     assert result.returncode == 1
-    assert "is no backup that can be read" in result.stderr
+    assert "could not read the backup" in result.stderr
     assert not DataDir(data_dir).keys.exists()

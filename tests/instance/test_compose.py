@@ -96,7 +96,7 @@ def test_every_documented_setting_reaches_the_containers() -> None:
     assert read_documented_settings() - forwarded == {*SET_BY_COMPOSE, *NOT_FOR_CONTAINERS}
 
 
-def test_bin_portal_knows_every_documented_setting_of_its_instance(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_launcher_forwards_every_documented_setting(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in read_documented_settings():
         monkeypatch.setenv(name, "of the instance")
     assert read_documented_settings() - set(launch._select_product_env(dict(os.environ))) == {"PYTHON"}

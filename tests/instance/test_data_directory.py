@@ -44,7 +44,7 @@ def test_lock_is_released_when_holder_is_killed(data_paths: DataDir, clean_env: 
 def test_unrelated_non_empty_directory_is_rejected(data_dir: Path) -> None:
     data_dir.mkdir()
     (data_dir / "thesis.txt").write_text("years of work")
-    with pytest.raises(LauncherError, match="is not empty and was not made by this product"):
+    with pytest.raises(LauncherError, match="is not empty and is not a Rollback Portal data directory"):
         DataDir(data_dir).create()
     assert [entry.name for entry in data_dir.iterdir()] == ["thesis.txt"]
 
@@ -58,14 +58,14 @@ def test_directory_containing_only_keys_is_accepted(data_dir: Path) -> None:
 
 def test_unwritable_path_gives_clear_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("in the way")
-    with pytest.raises(LauncherError, match=r"cannot be written .* Nothing was started. Give another with --data-dir"):
+    with pytest.raises(LauncherError, match=r"cannot write to .* Nothing was started.* --data-dir"):
         DataDir(tmp_path / "file" / "data").create()
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may write anywhere")
 def test_read_only_directory_gives_clear_error(tmp_path: Path) -> None:
     tmp_path.chmod(0o500)
-    with pytest.raises(LauncherError, match="cannot be written"):
+    with pytest.raises(LauncherError, match="cannot write to the data directory"):
         DataDir(tmp_path / "data").create()
 
 

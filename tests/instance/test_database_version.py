@@ -1,4 +1,4 @@
-"""A server older than the minimum version is refused. The tests raise the minimum above the test server."""
+"""A server older than the minimum version is rejected. The tests raise the minimum above the test server."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ def unsupported_server(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("command", [["prepare"], ["migrate", "--skip-checks"], ["restore", "--yes", "backup.tar"]])
-def test_commands_refuse_before_their_first_query(command: list[str], django_assert_num_queries: Any) -> None:
-    with django_assert_num_queries(0), pytest.raises(CommandError) as refusal:
+def test_commands_fail_before_their_first_query(command: list[str], django_assert_num_queries: Any) -> None:
+    with django_assert_num_queries(0), pytest.raises(CommandError) as exc_info:
         call_command(*command)
-    assert str(refusal.value) == database_version.version_error(database_version.major_version())
+    assert str(exc_info.value) == database_version.version_error(database_version.major_version())
 
 
 def test_readyz_is_503(client: Client) -> None:

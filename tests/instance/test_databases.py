@@ -40,7 +40,7 @@ def test_postgres_18_listens_on_socket_only_with_durability_enabled(supervisor: 
     assert run_sql(url, "select datlocale from pg_database where datname = 'portal'") == "C.UTF-8"
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only there a log out takes the user's shared memory away")
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux removes a user's shared memory at logout")
 def test_postgres_uses_no_shared_memory_removed_at_logout(supervisor: SupervisorProcess) -> None:
     maps = Path(f"/proc/{wait_for_pid(supervisor.data_dir, 'postgres')}/maps").read_text()
     assert "postgres" in maps
@@ -99,13 +99,13 @@ def test_killed_postgres_is_restarted(supervisor: SupervisorProcess) -> None:
     os.kill(old_pid, signal.SIGKILL)
     eventually(lambda: wait_for_pid(supervisor.data_dir, "postgres") != old_pid)
 
-    def answers() -> bool:
+    def accepts_queries() -> bool:
         try:
             return run_sql(supervisor.startup_info["DATABASE_URL"], "select 1") == 1
         except psycopg.OperationalError:
             return False
 
-    eventually(answers, description="an answer")
+    eventually(accepts_queries, description="Postgres to accept queries")
 
 
 def test_stale_lock_file_with_reused_pid_is_removed(tmp_path: Path) -> None:
@@ -126,7 +126,7 @@ def test_partially_initialised_cluster_is_discarded(data_paths: DataDir, clean_e
     assert not partial_cluster.exists()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root has to become somebody else")
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root has to drop privileges")
 def test_databases_drop_root_under_private_folder_and_can_be_backed_up(
     tmp_path: Path, data_dir: Path, clean_env: dict[str, str]
 ) -> None:

@@ -29,11 +29,11 @@ def test_email_provider_url_selects_backend_and_settings() -> None:
     assert import_string(config.backend).esp_name == "Mailgun"
     assert config.anymail_settings == {"MAILGUN_API_KEY": "k+1", "MAILGUN_SENDER_DOMAIN": "mg.example.com"}
     assert "k+1" not in repr(config)
-    with pytest.raises(ImproperlyConfigured, match="not how to sign in there"):
+    with pytest.raises(ImproperlyConfigured, match="EMAIL_URL has no credentials"):
         parse_email_url("postmark://")
 
 
 @pytest.mark.parametrize("url", ["mail.example.com:587", "smtp://", "imap://mail.example.com", "smtp://host:port"])
 def test_malformed_url_is_rejected(url: str) -> None:
-    with pytest.raises(ImproperlyConfigured, match="EMAIL_URL must look like"):
+    with pytest.raises(ImproperlyConfigured, match="Invalid EMAIL_URL"):
         parse_email_url(url)

@@ -25,7 +25,7 @@ def test_unreachable_server_is_reported_without_password(monkeypatch: pytest.Mon
     monkeypatch.setenv("DATABASE_URL", f"postgresql://portal:secret@127.0.0.1:{port}/portal")
     with pytest.raises(LauncherError) as exc_info:
         external_servers.require_reachable("DATABASE_URL")
-    assert f"the server that DATABASE_URL names does not answer at 127.0.0.1:{port}" in str(exc_info.value)
+    assert f"could not connect to 127.0.0.1:{port} from DATABASE_URL" in str(exc_info.value)
     assert "secret" not in str(exc_info.value)
 
 
@@ -41,5 +41,5 @@ def test_unix_socket_is_found_in_either_url_form(
 
 def test_malformed_url_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REDIS_URL", "redis://localhost:many/0")
-    with pytest.raises(LauncherError, match="REDIS_URL is not an address"):
+    with pytest.raises(LauncherError, match="REDIS_URL is not a valid URL"):
         external_servers.require_reachable("REDIS_URL")

@@ -39,7 +39,7 @@ def test_stray_files_are_not_in_the_build_context(path: str) -> None:
     assert not in_build_context(path)
 
 
-def test_the_build_context_has_every_file_of_the_wheel() -> None:
+def test_build_context_has_every_wheel_file() -> None:
     wheel = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]["targets"]["wheel"]
     command = ["git", "ls-files", "--", *wheel["packages"], *wheel["force-include"]]
     paths = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
@@ -47,7 +47,7 @@ def test_the_build_context_has_every_file_of_the_wheel() -> None:
     assert [path for path in paths if not in_build_context(path)] == []
 
 
-def test_the_image_makes_copied_files_readable_before_dropping_root() -> None:
+def test_image_makes_copied_files_readable_before_dropping_root() -> None:
     final_stage = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
     assert final_stage.rindex("\nCOPY ") < final_stage.index("chmod -R a+rX /srv/portal") < final_stage.index("\nUSER ")
 

@@ -49,8 +49,8 @@ def test_missing_python_gives_clear_error(clone: Path, tmp_path: Path) -> None:
     result = run_demo(clone, fake_python_env(tmp_path / "path"))
     assert result.returncode == 1
     assert result.stderr == (
-        "bin/demo needs Python 3.11 or newer and found no python3 at all; nothing was changed. "
-        "Install Python 3.11 (or set PYTHON to its path), then start again.\n"
+        "bin/demo requires Python 3.11 or newer (found: none). Nothing was changed. Install Python 3.11 or "
+        "set PYTHON to its path, then try again.\n"
     )
 
 
@@ -58,14 +58,14 @@ def test_outdated_python_error_names_its_version(clone: Path, tmp_path: Path) ->
     old_python = 'if [ "$1" = --version ]; then echo "Python 3.9.2"; else exit 1; fi'
     result = run_demo(clone, fake_python_env(tmp_path / "path", python3=old_python))
     assert result.returncode == 1
-    assert "found Python 3.9.2; nothing was changed" in result.stderr
+    assert "(found: Python 3.9.2). Nothing was changed." in result.stderr
 
 
 def test_python_without_venv_error_names_package_to_install(clone: Path, tmp_path: Path) -> None:
     python_without_venv = 'case "$2" in *ensurepip*) exit 1 ;; *) exit 0 ;; esac'
     result = run_demo(clone, fake_python_env(tmp_path / "path", python3_11=python_without_venv))
     assert result.returncode == 1
-    assert "python3.11 cannot make virtual environments here; nothing was changed." in result.stderr
+    assert "python3.11 cannot create virtual environments. Nothing was changed." in result.stderr
     assert 'run "apt-get install python3-venv" as root' in result.stderr
     assert not (clone / ".venv").exists()
 
@@ -87,7 +87,7 @@ def test_installed_environment_is_tracked_by_lock_file(monkeypatch: pytest.Monke
     assert install.is_satisfied(install.RUNTIME_LOCK)
     assert not install.is_satisfied(install.DEVELOPMENT_LOCK)
     install._record_installed(install.DEVELOPMENT_LOCK)
-    assert install.is_satisfied(install.RUNTIME_LOCK), "the development lock holds all of the other"
+    assert install.is_satisfied(install.RUNTIME_LOCK), "the development lock includes the runtime lock"
     (tmp_path / "installed.json").write_text(json.dumps({install.RUNTIME_LOCK: "another"}))
     assert not install.is_satisfied(install.RUNTIME_LOCK)
 
@@ -104,6 +104,7 @@ def test_progress_counts_fetched_packages(capsys: pytest.CaptureFixture[str]) ->
     clock = iter(range(0, 1000, 10))
     progress = install.Progress(3, now=lambda: float(next(clock)))
     progress.show("Collecting django==5.2\nIgnoring tzdata: markers\nCollecting celery==5.7\n", 0)
+    # The total drops from 3 to 2 because pip ignored tzdata.
     assert "fetching 2 of 2 (celery==5.7)" in capsys.readouterr().err
     progress.show("Processing /a folder/django-5.2-py3-none-any.whl (from -r x)\nProcessing /b/nh3-0.3.whl\n", 0)
     assert "fetching 2 of 3 (nh3-0.3.whl)" in capsys.readouterr().err
@@ -115,4 +116,4 @@ def test_unwritable_checkout_gives_clear_error(clone: Path, tmp_path: Path) -> N
     clone.chmod(0o500)
     result = run_demo(clone, {"PATH": os.environ["PATH"], "PYTHON": sys.executable})
     assert result.returncode == 1
-    assert "is not writable, so .venv cannot be made in it" in result.stderr
+    assert f"cannot create .venv: {clone} is not writable" in result.stderr

@@ -21,12 +21,12 @@ def test_encryption_key_is_valid_fernet_key(data_paths: DataDir) -> None:
 
 def test_missing_keys_are_not_regenerated_while_database_exists(data_paths: DataDir) -> None:
     (data_paths.databases / "postgres").mkdir(parents=True)
-    with pytest.raises(LauncherError, match="Put the file back from your copy"):
+    with pytest.raises(LauncherError, match="Restore the file from a backup"):
         load_or_create(data_paths.keys, databases=data_paths.databases)
     assert not data_paths.keys.exists()
 
 
 def test_incomplete_key_file_error_lists_missing_keys(data_paths: DataDir) -> None:
     data_paths.keys.write_text("SECRET_KEY=abc\n")
-    with pytest.raises(LauncherError, match="lacks ENCRYPTION_KEYS, DATABASE_PASSWORD, DATABASE_OWNER_PASSWORD"):
+    with pytest.raises(LauncherError, match="is missing ENCRYPTION_KEYS, DATABASE_PASSWORD, DATABASE_OWNER_PASSWORD"):
         load_or_create(data_paths.keys, databases=data_paths.databases)

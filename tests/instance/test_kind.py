@@ -26,7 +26,7 @@ from tests.accounts.factories import PASSWORD, OrganisationFactory
 
 @pytest.mark.parametrize(
     ("marker_file", "command", "expected_error"),
-    [("demo-password", "up", "holds a demonstration"), ("was-set-up", "demo", "holds an installation")],
+    [("demo-password", "up", "contains a demo"), ("was-set-up", "demo", "contains a regular installation")],
 )
 def test_starting_as_other_kind_fails_and_changes_nothing(
     data_paths: DataDir, clean_env: dict[str, str], marker_file: str, command: str, expected_error: str
@@ -76,13 +76,13 @@ def demo_admin(db: None) -> Person:
 
 
 def test_demo_database_cannot_be_prepared_as_installation(demo_admin: Person) -> None:
-    with pytest.raises(CommandError, match="holds a demonstration"):
+    with pytest.raises(CommandError, match="contains a demo"):
         require_matching_mode("default", demo=False)
 
 
 def test_demo_cannot_be_seeded_into_installation(db: None) -> None:
     OrganisationFactory()
-    with pytest.raises(CommandError, match="holds an installation"):
+    with pytest.raises(CommandError, match="contains a regular installation"):
         require_matching_mode("default", demo=True)
 
 
@@ -91,7 +91,7 @@ def test_retire_demo_disables_demo_accounts_and_tokens(demo_admin: Person, setti
     (tmp_path / "demo-password").touch()
     other_membership = lifecycle.add_person(OrganisationFactory(), email=demo_admin.email, roles=["admin"], by=SYSTEM)
     _, secret = create_token(demo_admin.organisation, person=demo_admin, name="left", scopes=["read"], by=SYSTEM)
-    assert doctor.ERROR in {finding.level for finding in doctor.run_checks() if "demonstration" in finding.text}
+    assert doctor.ERROR in {finding.level for finding in doctor.run_checks() if "Demo" in finding.text}
     call_command("retire-demo")
     assert not Person.objects.filter(pk__in=[demo_admin.pk, other_membership.pk], active=True).exists()
     assert Client(headers={"Authorization": f"Bearer {secret}"}).get("/api/v1/people").status_code == 401
@@ -99,4 +99,4 @@ def test_retire_demo_disables_demo_accounts_and_tokens(demo_admin: Person, setti
     assert response.redirect_chain[-1][0] == "/accounts/inactive/"
     assert run_mode.detect_mode(DataDir(tmp_path)) == "up"
     assert Organisation.objects.count() == 2
-    assert not [finding for finding in doctor.run_checks() if "demonstration" in finding.text]
+    assert not [finding for finding in doctor.run_checks() if "Demo" in finding.text]

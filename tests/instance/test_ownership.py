@@ -37,6 +37,7 @@ def register_process(data_paths: DataDir, process: "subprocess.Popen[bytes]") ->
 
 
 def downgrade_pid_file(data_paths: DataDir) -> None:
+    """Rewrite the PID file in the legacy format, which does not record its data directory."""
     pid_file = data_paths.run / "web.pid"
     pid_info = json.loads(pid_file.read_text())
     del pid_info["written_in"]
@@ -61,7 +62,7 @@ def test_copy_does_not_kill_processes_of_original(
     servers.delete_socket_dir(copy)
     assert sleeper.poll() is None
     assert sockets.exists()
-    assert [*copy.run.iterdir()] == [], "the next command has nothing to wonder about"
+    assert [*copy.run.iterdir()] == [], "the copy's stale PID and socket files must be removed"
 
 
 @pytest.mark.parametrize("first_release", [False, True])
@@ -117,4 +118,4 @@ def test_postgres_restarts_after_socket_directory_is_deleted(data_dir: Path, cle
             except psycopg.OperationalError:
                 return False
 
-        eventually(is_reachable, within=30, description="an answer")
+        eventually(is_reachable, within=30, description="Postgres to accept queries")

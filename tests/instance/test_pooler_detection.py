@@ -22,12 +22,13 @@ SSL_REQUEST = struct.pack("!I", 80877103)
     ("probes", "expected_reason"),
     [
         (((1, *TIMEOUTS), (2, *TIMEOUTS), (1, *TIMEOUTS)), ""),
-        (((1, "0", "0"), (1, "0", "0"), (1, "0", "0")), "to several users by turns"),
-        (((1, *TIMEOUTS), (2, *TIMEOUTS), (3, *TIMEOUTS)), "to several users by turns"),
-        (((1, "0", "0"), (2, "0", "0"), (1, "0", "0")), "drops the time limits"),
+        (((1, "0", "0"), (1, "0", "0"), (1, "0", "0")), "shares connections between clients"),
+        (((1, *TIMEOUTS), (2, *TIMEOUTS), (3, *TIMEOUTS)), "shares connections between clients"),
+        (((1, "0", "0"), (2, "0", "0"), (1, "0", "0")), "dropping the required timeout settings"),
     ],
 )
 def test_pooler_is_detected_from_two_connections(probes: tuple[object, object, object], expected_reason: str) -> None:
+    """Each probe is a backend PID and two timeouts, read on connection A, then on B, then on A again."""
     reason = diagnose_sessions(*probes, expects_timeouts=True)
     assert expected_reason in reason
     assert bool(reason) is bool(expected_reason)
@@ -53,6 +54,8 @@ def test_direct_connection_is_accepted_and_pooler_rejected(db: None, monkeypatch
         pooler_settings = {"HOST": "127.0.0.1", "PORT": listener.getsockname()[1]}
         for name, value in pooler_settings.items():
             monkeypatch.setitem(connections["default"].settings_dict, name, value)
-        with pytest.raises(CommandError, match=r"DATABASE_URL cannot be used\. A pooler .* Nothing was changed\."):
+        with pytest.raises(
+            CommandError, match=r"DATABASE_URL cannot be used\. .* connection pooler .* Nothing was changed"
+        ):
             call_command("prepare")
         listener.shutdown(socket.SHUT_RDWR)

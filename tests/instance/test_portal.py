@@ -17,13 +17,13 @@ def run_portal(env: dict[str, str], *arguments: str) -> "subprocess.CompletedPro
 def test_unknown_data_directory_is_reported_and_not_created(data_dir: Path, clean_env: dict[str, str]) -> None:
     result = run_portal(clean_env, "doctor", "--data-dir", str(data_dir))
     assert result.returncode == 1
-    assert f"there is no instance in {data_dir}, and none was made" in result.stderr
+    assert f"no installation found in {data_dir}" in result.stderr
     assert not data_dir.exists()
 
 
 def test_unknown_command_suggests_closest_match(data_dir: Path, clean_env: dict[str, str]) -> None:
     result = run_portal(clean_env, "incident", "--data-dir", str(data_dir))
-    assert result.stderr == "bin/portal: there is no command “incident”. Did you mean incidents?\n"
+    assert result.stderr == "bin/portal: unknown command “incident”. Did you mean incidents?\n"
     assert management_commands.exists("dbshell")
     assert management_commands.exists("retire-demo")
 

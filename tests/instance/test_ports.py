@@ -25,7 +25,7 @@ def test_port_in_use_error_suggests_port_option(used_port: int) -> None:
     with pytest.raises(LauncherError) as exc_info:
         ports.require_free("127.0.0.1", used_port)
     assert str(exc_info.value) == (
-        f"port {used_port} on 127.0.0.1 is taken by another program. Nothing was started; choose another with --port."
+        f"port {used_port} on 127.0.0.1 is already in use. Nothing was started. Choose another with --port."
     )
 
 
@@ -34,7 +34,7 @@ def test_free_port_is_accepted() -> None:
 
 
 def test_non_local_address_is_rejected() -> None:
-    with pytest.raises(LauncherError, match=r"cannot be had|not an address"):
+    with pytest.raises(LauncherError, match=r"is unavailable|could not resolve host"):
         ports.require_free("192.0.2.7", 8000)
 
 

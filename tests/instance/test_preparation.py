@@ -33,7 +33,7 @@ def test_concurrent_preparations_are_serialized_by_advisory_lock() -> None:
             future = executor.submit(_acquire_preparation_lock)
             eventually(
                 lambda: observer.execute(WAITING_LOCKS_SQL).fetchone() == (1,),
-                description="waiting of the second machine",
+                description="the second process to block on the lock",
             )
             assert not future.done()
         future.result(60)
@@ -84,5 +84,5 @@ def test_interrupted_preparation_does_not_count_as_done(project_root: Path) -> N
 def test_database_from_intermediate_version_is_rejected(db: None) -> None:
     require_upgradable_schema("default")
     MigrationRecorder.Migration.objects.filter(app="incidents", name="0008_what_an_organisation_says").delete()
-    with pytest.raises(CommandError, match=r"Nothing was changed\. Start the version before this one first"):
+    with pytest.raises(CommandError, match=r"Nothing was changed\. Start the previous version first"):
         require_upgradable_schema("default")

@@ -26,10 +26,10 @@ def symlink_copy(data_paths: DataDir, external_dir: Path) -> DataDir:
     return DataDir(shutil.copytree(data_paths.root, data_paths.root.with_name("copy"), symlinks=True))
 
 
-def test_a_copy_does_not_take_over_the_databases_of_the_original(
+def test_copy_does_not_take_over_original_databases(
     data_paths: DataDir, symlink_copy: DataDir, external_dir: Path
 ) -> None:
-    with pytest.raises(LauncherError, match=rf"those of {data_paths.root}\. Nothing was started"):
+    with pytest.raises(LauncherError, match=rf"the databases of {data_paths.root}\. Nothing was started"):
         ensure_database_dir(symlink_copy.databases, DatabaseUser())
     assert ensure_database_dir(data_paths.databases, DatabaseUser()) == external_dir
 
@@ -42,7 +42,7 @@ def test_resetting_copy_keeps_original_databases(symlink_copy: DataDir, external
 
 def test_copy_with_dangling_database_symlink_is_rejected(symlink_copy: DataDir, external_dir: Path) -> None:
     external_dir.rename(external_dir.with_name("on another machine"))
-    with pytest.raises(LauncherError, match=r"which is not here\. Nothing was started\. If it is a copy, .* cp -aL"):
+    with pytest.raises(LauncherError, match=r"does not exist\. Nothing was started\. .* cp -aL"):
         ensure_database_dir(symlink_copy.databases, DatabaseUser())
     assert symlink_copy.databases.is_symlink()
 

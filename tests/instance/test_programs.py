@@ -46,14 +46,16 @@ def test_servers_match_lock_file_and_are_downloaded_once(empty_prefix: Path) -> 
     created_at = bin_dir.stat().st_ctime_ns
     assert binaries.ensure_database_binaries(NONEXISTENT_DIR, DatabaseUser()) == bin_dir
     assert bin_dir.stat().st_ctime_ns == created_at
-    assert [path.name for path in (empty_prefix / "programs").iterdir()] == [bin_dir.parent.name], "no draft is left"
+    assert [path.name for path in (empty_prefix / "programs").iterdir()] == [bin_dir.parent.name], (
+        "no partial download is left"
+    )
 
 
 def test_hash_mismatch_is_rejected(lock_file: Path, empty_prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lock_file.write_text(re.sub(r"\w{64}", "0" * 64, binaries.ROOT.joinpath(lock_file.name).read_text()))
     monkeypatch.setenv("RATTLER_CACHE_DIR", str(empty_prefix / "cache"))
     with pytest.raises(
-        LauncherError, match=r"could not be fetched from conda-forge\. Nothing was started\."
+        LauncherError, match=r"could not download .* from conda-forge\. Nothing was started\."
     ) as exc_info:
         binaries.ensure_database_binaries(NONEXISTENT_DIR, DatabaseUser())
     assert "hash mismatch" in str(exc_info.value)
@@ -92,7 +94,7 @@ def test_postgres_runs_after_its_installation_was_copied_and_the_original_delete
     assert binaries_in(copy) == bin_dir, "it is reinstalled only once"
 
 
-def test_a_moved_installation_is_kept_when_reinstalling_fails(
+def test_moved_installation_is_kept_when_reinstalling_fails(
     empty_prefix: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installation = binaries.ensure_database_binaries(NONEXISTENT_DIR, DatabaseUser()).parent

@@ -23,6 +23,9 @@ def test_readiness_check_works_with_custom_allowed_hosts(data_paths: DataDir, mo
     )
     with subprocess.Popen(web.command, env=web.env, cwd=ROOT) as process:
         try:
-            eventually(lambda: "database: up" in readiness.describe_status(listen_address), description="its answer")
+            eventually(
+                lambda: "database: up" in readiness.describe_status(listen_address),
+                description="the readiness response",
+            )
         finally:
             process.terminate()

@@ -18,7 +18,7 @@ from rollback_portal.instance.data_dir import ROOT
 IMMUTABLE_CACHE_CONTROL = "max-age=315360000, public, immutable"
 
 
-@pytest.fixture(params=[True, False], ids=["looked up each time", "listed at the start"])
+@pytest.fixture(params=[True, False], ids=["autorefresh", "no-autorefresh"])
 def browser(request: pytest.FixtureRequest, settings: Any) -> Client:
     """A test client, with WhiteNoise autorefresh on (development) and off (production)."""
     settings.WHITENOISE_AUTOREFRESH, settings.STATIC_ROOT = request.param, None
@@ -46,6 +46,7 @@ def test_bundle_concatenates_files_in_order_and_is_cached_like_them(
     assert (offsets, response["Cache-Control"]) == (sorted(offsets), IMMUTABLE_CACHE_CONTROL)
     assert browser.get(static(bundle.name), headers={"Accept-Encoding": "gzip"})["Content-Encoding"] == "gzip"
     assert browser.get(f"/static/0123456789ab/{bundle.name}")["Cache-Control"] == "no-store"
+    # A file modified after the process started must not be cached.
     monkeypatch.setattr(static_files, "PROCESS_STARTED_AT", max(path.stat().st_mtime for path in bundle.paths) - 1)
     assert browser.get(static(bundle.name))["Cache-Control"] == "no-store"
 

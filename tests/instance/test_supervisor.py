@@ -52,17 +52,17 @@ def test_dead_child_is_restarted(data_dir: Path, clean_env: dict[str, str]) -> N
         os.kill(old_pid, signal.SIGKILL)
         eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
         assert not has_exited(wait_for_pid(supervisor.data_dir, "web"))
-        assert "web was killed by SIGKILL; it is started again" in supervisor.stderr_path.read_text()
+        assert "web was killed by SIGKILL. Restarting." in supervisor.stderr_path.read_text()
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a disk that is always full")
+@pytest.mark.skipif(sys.platform != "linux", reason="/dev/full exists only on Linux")
 def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         old_pid, log = wait_for_pid(supervisor.data_dir, "web"), supervisor.data_dir.log / "web.log"
         log.unlink()
         log.symlink_to("/dev/full")
         os.kill(old_pid, signal.SIGKILL)
-        eventually(lambda: "web cannot be started now (No space left on device)" in supervisor.stderr_path.read_text())
+        eventually(lambda: "Could not start web (No space left on device)" in supervisor.stderr_path.read_text())
         log.unlink()
         eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
 
@@ -70,7 +70,7 @@ def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict
 def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> None:
     script = (
         "from rollback_portal.instance.terminal import print_message, timed_step\n"
-        "print_message('One')\nwith timed_step('Two'): print('goes on')"
+        "print_message('One')\nwith timed_step('Two'): print('still running')"
     )
     read_fd, write_fd = os.pipe()
     os.close(read_fd)
@@ -78,10 +78,10 @@ def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> Non
         [sys.executable, "-c", script], stdout=subprocess.PIPE, stderr=write_fd, env=clean_env, text=True
     )
     os.close(write_fd)
-    assert (result.stdout, result.returncode) == ("goes on\n", 0)
+    assert (result.stdout, result.returncode) == ("still running\n", 0)
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells children of their parent's death")
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux signals children when their parent dies")
 def test_children_do_not_outlive_a_killed_supervisor(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
@@ -89,7 +89,7 @@ def test_children_do_not_outlive_a_killed_supervisor(data_dir: Path, clean_env: 
         pids = [wait_for_pid(supervisor.data_dir, name) for name in CHILD_NAMES]
         supervisor.kill()
         for pid in pids:
-            eventually(lambda pid=pid: has_exited(pid), description=f"end of {pid}")
+            eventually(lambda pid=pid: has_exited(pid), description=f"process {pid} to exit")
 
 
 def test_next_start_kills_orphans(data_dir: Path, clean_env: dict[str, str]) -> None:
@@ -118,7 +118,7 @@ def test_startup_failure_includes_log_tail(data_paths: DataDir) -> None:
         supervisor.start(failing_child)
         with pytest.raises(LauncherError) as exc_info:
             supervisor.wait_for("web", lambda: False, timeout=60, required_children=("web",))
-    assert "web ended with exit code 3. Everything was stopped." in str(exc_info.value)
+    assert "web exited with code 3. All processes were stopped." in str(exc_info.value)
     assert "no such settings" in str(exc_info.value)
 
 
@@ -134,7 +134,7 @@ def test_full_disk_gives_clear_error(data_paths: DataDir) -> None:
     )
     with (
         Supervisor(data_paths) as supervisor,
-        pytest.raises(LauncherError, match=r"has no room for this now.* is lost\. Make room"),
+        pytest.raises(LauncherError, match=r"insufficient system resources.* was lost\. Free up resources"),
         translate_resource_errors(data_paths.root),
     ):
         supervisor.run_once(failing_child)
@@ -144,15 +144,15 @@ def test_readiness_wait_times_out(data_paths: DataDir) -> None:
     slow_child = ChildSpec("web", ("/bin/sh", "-c", "echo still loading; exec sleep 1000"), {"PATH": "/usr/bin:/bin"})
     with Supervisor(data_paths) as supervisor:
         supervisor.start(slow_child)
-        with pytest.raises(LauncherError, match="web did not get ready within 0 s"):
+        with pytest.raises(LauncherError, match="timed out after 0s waiting for web"):
             supervisor.wait_for("web", lambda: False, timeout=0.3, required_children=("web",))
 
 
 def test_run_once_waits_for_child(data_paths: DataDir) -> None:
-    child = ChildSpec("prepare", ("/bin/sh", "-c", "echo done"), {}, output=data_paths.run / "said.txt")
+    child = ChildSpec("prepare", ("/bin/sh", "-c", "echo done"), {}, output=data_paths.run / "output.txt")
     with Supervisor(data_paths) as supervisor:
         supervisor.run_once(child)
-    assert (data_paths.run / "said.txt").read_text() == "done\n"
+    assert (data_paths.run / "output.txt").read_text() == "done\n"
 
 
 def test_large_log_is_rotated_at_start(data_paths: DataDir) -> None:

@@ -13,12 +13,12 @@ import os, sys, threading
 from rollback_portal import thread_watchdog
 
 class WithoutMemory(threading.Thread):
-    def _bootstrap(self):  # what the new thread is to run first
+    def _bootstrap(self):  # the first code that a new thread runs
         raise MemoryError
 
-class Careless:
+class RaisesOnDelete:
     def __del__(self):
-        raise ValueError("told as ever")
+        raise ValueError("reported as usual")
 
 thread_watchdog.install()
 """
@@ -45,9 +45,9 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
 
 def test_other_unraisable_errors_are_logged_without_exiting() -> None:
-    command = [sys.executable, "-c", SCRIPT_PRELUDE + "Careless()\ninput()"]
+    command = [sys.executable, "-c", SCRIPT_PRELUDE + "RaisesOnDelete()\ninput()"]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as child:
         assert child.stderr
-        assert any(b"ValueError: told as ever" in line for line in child.stderr)
+        assert any(b"ValueError: reported as usual" in line for line in child.stderr)
         child.communicate(b"\n", timeout=30)
     assert child.returncode == 0

@@ -48,11 +48,11 @@ def test_commands_import_nothing_inside_a_transaction(
 ) -> None:
     report = tmp_path / "imports.json"
     imports = {}
-    with SupervisorProcess("databases", data_dir, clean_env) as driven:
+    with SupervisorProcess("databases", data_dir, clean_env) as supervisor:
         env = {
             **os.environ,
-            **{name: driven.startup_info[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
-            "PATH": DatabaseServers(driven.data_dir, {}).build_search_path(),
+            **{name: supervisor.startup_info[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
+            "PATH": DatabaseServers(supervisor.data_dir, {}).build_search_path(),
             "PORTAL_DATA_DIR": str(data_dir),
             "PORTAL_MODE": "demo",
             "PORTAL_SIMULATORS_URL": f"http://127.0.0.1:{simulators.port}",
@@ -70,6 +70,5 @@ def test_commands_import_nothing_inside_a_transaction(
 @pytest.mark.parametrize("start", [START_WORKER, START_WEB], ids=["worker", "web"])
 def test_servers_load_lazy_modules_before_they_take_work(start: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
-    assert {"rollback_portal.urls", "apps.providers.adapters.twilio.provider", "holidays.countries"} - set(
-        modules
-    ) == set()
+    lazy_modules = {"rollback_portal.urls", "apps.providers.adapters.twilio.provider", "holidays.countries"}
+    assert lazy_modules - set(modules) == set()

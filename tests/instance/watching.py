@@ -16,14 +16,14 @@ from rollback_portal.instance.data_dir import DataDir
 DRIVER = Path(__file__).with_name("driver.py")
 
 
-def eventually(condition: Callable[[], Any], *, within: float = 60.0, description: str = "it") -> Any:
+def eventually(condition: Callable[[], Any], *, within: float = 60.0, description: str = "the condition") -> Any:
     """Poll `condition()` and return its first truthy result; fail after `within` seconds."""
     deadline = time.monotonic() + within
     while time.monotonic() < deadline:
         if result := condition():
             return result
         time.sleep(0.02)  # other processes can only be polled
-    raise AssertionError(f"{description} did not happen within {within} s")
+    raise AssertionError(f"timed out after {within}s waiting for {description}")
 
 
 def wait_for_pid(data_paths: DataDir, name: str) -> int:
@@ -31,7 +31,7 @@ def wait_for_pid(data_paths: DataDir, name: str) -> int:
     pid_file = data_paths.run / f"{name}.pid"
     return int(
         eventually(
-            lambda: pid_file.exists() and json.loads(pid_file.read_text())["pid"], description=f"start of {name}"
+            lambda: pid_file.exists() and json.loads(pid_file.read_text())["pid"], description=f"{name} to start"
         )
     )
 

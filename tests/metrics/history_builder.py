@@ -54,11 +54,11 @@ class HistoryBuilder:
         self.requester: Person = PersonFactory(organisation=self.organisation)
         self.target = create_live_deployment(self.environment, "v1", 60 * 24 * 900)
         self.plan = Plan.objects.create(organisation=self.organisation, canonical=PLAN)
-        self.question = self.create_approval()
+        self.approval_request = self.create_approval()
         self.revisions: dict[str, Revision] = {}
 
     def create_approval(self, *losses: str) -> ApprovalRequest:
-        """Create a granted approval request that lists these losses."""
+        """Create a granted approval request that lists these data loss warnings."""
         return ApprovalRequest.objects.create(
             organisation=self.organisation,
             kind="past",
@@ -77,7 +77,10 @@ class HistoryBuilder:
     def incident(
         self, timestamp: datetime, noticed: float = 2, lasted: float | None = 12, **overrides: Any
     ) -> Incident:
-        """Create an incident declared at `timestamp`, `noticed` minutes after it started."""
+        """Create an incident declared at `timestamp`, `noticed` minutes after it started.
+
+        It is resolved `lasted` minutes after it started, or stays open if `lasted` is None.
+        """
         started_at = timestamp - timedelta(minutes=noticed)
         resolved = started_at + timedelta(minutes=lasted) if lasted is not None else None
         new_incident = Incident.objects.create(
@@ -104,7 +107,7 @@ class HistoryBuilder:
         playbook: str = "back-again",
         approval_request: ApprovalRequest | None = None,
     ) -> Rollback:
-        """Create a rollback approved `decided` minutes after the incident was declared."""
+        """Create a rollback that is approved `decided` minutes after the declaration and runs for `took` minutes."""
         approved_at = incident.declared_at + timedelta(minutes=decided)
         return Rollback.objects.create(
             organisation=self.organisation,
@@ -118,7 +121,7 @@ class HistoryBuilder:
             requester=self.requester,
             plan=self.plan,
             plan_hash=HASH,
-            approval_request=approval_request or self.question,
+            approval_request=approval_request or self.approval_request,
             proposed_at=incident.declared_at,
             approved_at=approved_at,
             first_call_at=approved_at,
@@ -126,7 +129,7 @@ class HistoryBuilder:
         )
 
     def revision(self, slug: str) -> Revision:
-        """Return the published revision of a playbook, made at its first use."""
+        """Return the published revision of a playbook, creating it on first use."""
         if slug not in self.revisions:
             draft = lifecycle.create_draft(self.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=slug))
             lifecycle.publish(draft, by=SYSTEM, comment="For the test")

@@ -22,22 +22,23 @@ from apps.timeline.exceptions import InvalidInputError
 MAY, JUNE = datetime(2026, 5, 12, 8, tzinfo=UTC), datetime(2026, 6, 3, 8, tzinfo=UTC)
 
 
-def build_filter(past, **filters):
-    return Selection(
-        past.organisation, filters.pop("visibility", FULL_VISIBILITY), date(2026, 5, 1), date(2026, 6, 30), **filters
-    )
+def build_filter(history, **filters):
+    """Select May and June 2026 for the history's organisation."""
+    visibility = filters.pop("visibility", FULL_VISIBILITY)
+    return Selection(history.organisation, visibility, date(2026, 5, 1), date(2026, 6, 30), **filters)
 
 
 def summarise(metrics):
+    """Return {metric name: (value, number of cases)}. Durations are medians in minutes; rates are percentages."""
     return {metric.metric.name: (metric.value, metric.stats.cases) for metric in metrics}
 
 
 def test_each_metric_spans_its_defined_timestamps(history):
     for noticed, decided, took, lasted in ((2, 1, 3, 10), (4, 3, 5, 20), (9, 8, 7, 60)):
         history.rollback(history.incident(MAY, noticed, lasted), decided, took)
-    june_incident = history.incident(JUNE, 1, 8)
-    history.rollback(june_incident, 1, 2, state="failed")
-    history.rollback(june_incident, 4, 3)
+    june_incident = history.incident(JUNE, noticed=1, lasted=8)
+    history.rollback(june_incident, decided=1, took=2, state="failed")
+    history.rollback(june_incident, decided=4, took=3)
     metrics_report = build_report(build_filter(history))
     assert summarise(metrics_report.months[0].metrics) == {
         "notice": (4, 3),
@@ -96,11 +97,15 @@ def test_rollback_with_failed_monitoring_stage_is_unsuccessful(history):
     assert summarise(build_report(build_filter(history)).overall)["success"] == (50, 2)
 
 
-def test_false_alert_rate_counts_only_alerts_with_verdict(history):
-    for right in (True, False, None):
+def test_false_positive_rate_counts_only_reviewed_alerts(history):
+    for confirmed in (True, False, None):
         incident = history.incident(MAY)
         IncidentDetection.objects.create(
-            organisation=history.organisation, incident=incident, description="Errors", severity="P1", confirmed=right
+            organisation=history.organisation,
+            incident=incident,
+            description="Errors",
+            severity="P1",
+            confirmed=confirmed,
         )
     assert summarise(build_report(build_filter(history)).overall)["false"] == (50, 2)
     assert [
@@ -109,7 +114,7 @@ def test_false_alert_rate_counts_only_alerts_with_verdict(history):
     ] == [False]
 
 
-def test_losses_and_affected_users_are_counted(history):
+def test_data_loss_and_affected_users_are_counted(history):
     for share in (5.0, 20.0, 80.0):
         incident = history.incident(MAY)
         type(incident).objects.filter(pk=incident.pk).update(affected_users_percent=share)
@@ -122,7 +127,7 @@ def test_losses_and_affected_users_are_counted(history):
     } == {20, 80}
 
 
-def test_practice_is_counted_separately(history):
+def test_non_production_incidents_are_counted_separately(history):
     staging = lifecycle.create_environment(history.environment.service, by=SYSTEM, name="staging", kind="staging")
     history.incident(MAY, noticed=3)
     history.for_environment(staging).incident(MAY, noticed=7)
@@ -131,15 +136,15 @@ def test_practice_is_counted_separately(history):
 
 
 def test_report_can_be_filtered_and_grouped(history):
-    history.rollback(history.incident(MAY, 3, severity="P0"), playbook="git-revert")
-    history.rollback(history.incident(MAY, 5))
-    history.incident(MAY, 7)
+    history.rollback(history.incident(MAY, noticed=3, severity="P0"), playbook="git-revert")
+    history.rollback(history.incident(MAY, noticed=5))
+    history.incident(MAY, noticed=7)
     assert summarise(build_report(build_filter(history, severity="P0")).overall)["notice"] == (3, 1)
     assert summarise(build_report(build_filter(history, playbook="back-again")).overall)["notice"] == (5, 1)
     assert summarise(build_report(build_filter(history, service="another")).overall)["notice"] == (None, 0)
     by_playbook = build_report(build_filter(history), "playbook").rows
     assert [(row.label, row.metrics[0].value) for row in by_playbook] == [
-        ("without a rollback", 7),
+        ("No rollback", 7),
         ("back-again", 5),
         ("git-revert", 3),
     ]
@@ -161,6 +166,7 @@ def test_months_use_organisation_time_zone(history):
 
 
 def test_playbook_target_overrides_default(history):
+    """Detection in 8 minutes misses the default target of 5 minutes but meets the playbook's target of 10."""
     history.rollback(history.incident(MAY, noticed=8))
     assert [metric.state for metric in build_report(build_filter(history)).overall][:2] == ["missed", "met"]
     playbook_metrics = build_report(build_filter(history, playbook="back-again")).overall
@@ -202,6 +208,6 @@ def test_invalid_period_is_rejected():
 
 def test_negative_durations_are_excluded(history):
     """Negative durations occur when a clock is set back."""
-    history.rollback(history.incident(MAY, 2, -170), 1, -180)
+    history.rollback(history.incident(MAY, noticed=2, lasted=-170), decided=1, took=-180)
     metrics = summarise(build_report(build_filter(history)).overall)
     assert (metrics["recover"], metrics["close"], metrics["success"]) == ((None, 0), (None, 0), (100, 1))

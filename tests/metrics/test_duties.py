@@ -48,8 +48,12 @@ def approved_rollback(scenario: Scenario) -> Rollback:
 
 def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved_rollback: Rollback) -> None:
     browser = sign_in(scenario.ava)
+    # The page, the API and the CSV export report the same change.
     page = browser.get("/audit/changes/").content.decode()
-    remarks = ["Cleo approved and had published the playbook", "Ina retired the rule “Strict” the day before"]
+    remarks = [
+        "Cleo both published the playbook and approved the rollback",
+        "Ina retired the rule “Strict” less than 24 hours before the proposal",
+    ]
     assert all(remark in page for remark in remarks)
     change = make_api_client(scenario.ava, "read").get("/api/v1/changes").json()["items"][0]
     assert (change["proposed_by"], change["published_by"]) == ("Rae", "Cleo")
@@ -58,6 +62,7 @@ def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved
     rows = list(csv.DictReader(io.StringIO(browser.get("/audit/changes/?format=csv").content.decode())))
     assert [(row["change"], row["proposed_by"]) for row in rows] == [(approved_rollback.reference, "Rae")]
 
+    # The bundle holds the plan, the approvals and the audit events.
     today = timezone.now().date().isoformat()
     archive = ZipFile(io.BytesIO(browser.post("/audit/changes/bundle/", {"since": today, "until": today}).content))
     _verify_checksums(archive)
@@ -66,7 +71,7 @@ def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved
     assert len(json.loads(archive.read(f"{folder}/votes.json"))[0]["given"]) == 2
     kinds = {json.loads(json.loads(line)["body"])["kind"] for line in archive.read("record.jsonl").splitlines()[1:]}
     assert {"rollback.approved", "playbook.published", "rule.retired"} <= kinds
-    assert "Ava took the file changes.csv." in Event.objects.filter(kind="file.taken").values_list("text", flat=True)
+    assert "Ava downloaded changes.csv." in Event.objects.filter(kind="file.taken").values_list("text", flat=True)
 
 
 def test_report_requires_full_audit_access_and_valid_period(scenario: Scenario) -> None:

@@ -16,8 +16,8 @@ from tests.accounts.factories import PersonFactory
 
 def test_empty_page_explains_metrics(browser_for, ian, environment):
     text = browser_for(ian).get("/figures/").content.decode()
-    assert "Nothing to count here yet" in text
-    assert "From when it began to fail until the incident was declared" in text
+    assert "No data yet" in text
+    assert "Time from the start of the incident until it was declared" in text
 
 
 def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, history):
@@ -26,25 +26,26 @@ def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, his
         history.rollback(history.incident(now, noticed), decided)
     browser = browser_for(ian)
     text = browser.get("/figures/").content.decode()
-    assert "Good: time to detection" in text
-    assert "Not good yet: time to decision" in text
-    assert "Half of the cases took longer than 6 min." in text
+    # The default targets are 5 minutes to detect and 2 minutes to decide.
+    assert "On target: time to detect" in text
+    assert "Off target: time to decide" in text
+    assert "The median of 6m misses the target." in text
     cases_html = browser.get("/figures/decide/", {"missing": 1}).content.decode()
     assert cases_html.count("RB-") == 3
-    assert "Target: 2 min" in cases_html
+    assert "Target: 2m" in cases_html
 
 
 def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, history):
     history.rollback(history.incident(timezone.now(), noticed=2.5), took=4)
     rows = list(csv.DictReader(io.StringIO(browser_for(ian).get("/figures/", {"format": "csv"}).content.decode())))
     assert {row["figure"]: row["value"] for row in rows if row["group"] == "whole period"} == {
-        "Time to detection": "2.5",
-        "Time to decision": "1",
-        "Time to rollback": "4",
-        "Total duration": "12",
-        "Successful rollbacks": "100",
-        "False alarms": "",
-        "Rollbacks with losses": "0",
+        "Time to detect": "2.5",
+        "Time to decide": "1",
+        "Time to recover": "4",
+        "Time to close": "12",
+        "Rollback success rate": "100",
+        "False positive rate": "",
+        "Rollbacks with data loss": "0",
         "Affected users": "",
     }
     body = api_client_for(ian).get("/figures", by="severity").json()
@@ -70,4 +71,4 @@ def test_setting_targets_requires_publish_permission(browser_for, ian, environme
     browser_for(rae).post("/figures/targets/", {"notice": "3", "success": ""})
     targets = get_effective_targets(organisation)
     assert (targets["notice"].value, targets["notice"].source, targets["success"].source) == (3, "yours", "usual")
-    assert Event.objects.get(kind="targets.changed").text == f"{rae.name} changed the targets: time to detection 3 min"
+    assert Event.objects.get(kind="targets.changed").text == f"{rae.name} updated the metric targets: time to detect 3m"
