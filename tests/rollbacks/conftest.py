@@ -58,15 +58,15 @@ steps:
 class Scenario:
     """Test scenario: `rae` proposes, `ava` (founder) and `cleo` (client success) approve, `mallory` may not."""
 
-    outside: Any
+    outside: Any  # the provider simulators
     organisation: Organisation
     rae: Person
     ava: Person
     cleo: Person
     mallory: Person
     environment: Environment
-    good: Deployment
-    bad: Deployment
+    good: Deployment  # v2.30.4, the default rollback target
+    bad: Deployment  # v2.31.0, the live release
     incident: Incident
     waits: bool = False  # sleep for real, for tests that inspect transactions
 
@@ -124,6 +124,7 @@ class Scenario:
             rollback.refresh_from_db()
             if until(rollback) if until else rollback.state in stop_states:
                 return rollback
+            # Time skipped by fast-forwarding counts against the timeout.
             deadline -= sleep_until_due(rollback) if self.waits else fast_forward(rollback, self.outside)
         raise AssertionError(
             f"still {rollback.state} after {seconds} s: {[(step.state, step.message) for step in rollback.steps.all()]}"

@@ -91,6 +91,7 @@ def count_cache_keys(outside: Simulators, organisation: str, prefix: str) -> int
 
 
 def list_releases_on_main(outside: Simulators, repository: str) -> list[str]:
+    """Return the releases whose changes are on the main branch at GitHub."""
     repository_state = outside.state("github")["repositories"][repository]
     changes: list[str] = repository_state["trees"][
         repository_state["commits"][repository_state["refs"]["heads/main"]]["tree"]
@@ -105,6 +106,7 @@ def list_dispatched_workflows(outside: Simulators) -> list[str]:
 
 
 def get_database_state(outside: Simulators, slug: str, organisation: str) -> dict[str, Any]:
+    """Return the simulated state of an organisation's database at the provider `slug`."""
     state: dict[str, Any] = outside.run_action(slug, "look", organisation=organisation)
     return state
 
@@ -160,6 +162,7 @@ def set_up_manual_promotion(outside: Simulators, environment: Environment) -> No
 
 
 def roll_back_and_build_fix(outside: Simulators, environment: Environment) -> None:
+    """Roll back to v2.30.4, then build and register the fix, v2.31.1, without promoting it."""
     roll_back_and_pin(outside, environment)
     build = outside.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     lifecycle.register_deployment(environment, by=SYSTEM, reference=build["deployment"], version="v2.31.1", good=True)
@@ -172,232 +175,251 @@ def push_hotfix_commit(outside: Simulators) -> None:
 
 PLAYBOOK_CASES = (
     PlaybookCase(
-        "portal-release-rollback",
-        "motion-mavericks",
-        lambda outside: (
+        playbook="portal-release-rollback",
+        team="motion-mavericks",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_portal"),
             "new-share-links" in get_enabled_flags(outside, "motion-mavericks"),
             count_cache_keys(outside, "motion-mavericks", "share:"),
         ),
-        ("v2.30.4", False, 0),
+        expected=("v2.30.4", False, 0),
     ),
     PlaybookCase(
-        "portal-release-rollback",
-        "motion-mavericks",
-        lambda outside: (get_live_version(outside, "prj_portal"), list_dispatched_workflows(outside)),
-        ("v2.30.4", ["database.yml"]),
-        {"migration": "20250918120000"},
-        "with-its-migration",
+        playbook="portal-release-rollback",
+        team="motion-mavericks",
+        read_state=lambda outside: (get_live_version(outside, "prj_portal"), list_dispatched_workflows(outside)),
+        expected=("v2.30.4", ["database.yml"]),
+        inputs={"migration": "20250918120000"},
+        variant="with-its-migration",
     ),
     PlaybookCase(
-        "portal-rollback",
-        "motion-mavericks",
-        lambda outside: (
+        playbook="portal-rollback",
+        team="motion-mavericks",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_portal"),
             get_env_variable(outside, "prj_portal", "SHARE_SIGNING_KEY_ID"),
             "notification-digests" in get_enabled_flags(outside, "motion-mavericks"),
             list_effect_kinds(outside, "resend"),
             list_dispatched_workflows(outside),
         ),
-        ("v2.30.4", "1", True, ["send"], ["share-links.yml"]),
-        {"setting": "SHARE_SIGNING_KEY_ID"},
+        expected=("v2.30.4", "1", True, ["send"], ["share-links.yml"]),
+        inputs={"setting": "SHARE_SIGNING_KEY_ID"},
         by="technical-lead",
     ),
     PlaybookCase(
-        "portal-hotfix",
-        "motion-mavericks",
-        lambda outside: (
+        playbook="portal-hotfix",
+        team="motion-mavericks",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_portal").partition("+")[0],
             list_dispatched_workflows(outside),
             list_effect_kinds(outside, "vercel"),
         ),
-        ("v2.30.4", ["hotfix.yml", "hotfix.yml"], ["rollback", "create_deployment", "promote"]),
-        {"issue": "MOT-12"},
+        expected=("v2.30.4", ["hotfix.yml", "hotfix.yml"], ["rollback", "create_deployment", "promote"]),
+        inputs={"issue": "MOT-12"},
         setup=roll_back_and_pin,
-        manual_steps={"The fix has tests of its own": push_hotfix_commit},
+        manual_steps={"Commit the fix with tests": push_hotfix_commit},
     ),
     PlaybookCase(
-        "portal-disaster-recovery",
-        "motion-mavericks",
-        lambda outside: (
+        playbook="portal-disaster-recovery",
+        team="motion-mavericks",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_portal"),
             "v2_31_0" in get_database_state(outside, "neon", "motion-mavericks")["schema"],
         ),
-        ("v2.30.4", False),
-        {"moment": AN_HOUR_AGO, "still_live": "yes"},
+        expected=("v2.30.4", False),
+        inputs={"moment": AN_HOUR_AGO, "still_live": "yes"},
     ),
     PlaybookCase(
-        "portal-disaster-recovery",
-        "motion-mavericks",
-        lambda outside: get_live_version(outside, "prj_portal"),
-        "v2.31.0",
-        {"moment": AN_HOUR_AGO, "still_live": "no"},
-        "of-the-data-alone",
+        playbook="portal-disaster-recovery",
+        team="motion-mavericks",
+        read_state=lambda outside: get_live_version(outside, "prj_portal"),
+        expected="v2.31.0",
+        inputs={"moment": AN_HOUR_AGO, "still_live": "no"},
+        variant="of-the-data-alone",
     ),
     PlaybookCase(
-        "partpulse-dashboard-rollback",
-        "partpulse",
-        lambda outside: (get_live_version(outside, "prj_partpulse"), list_effect_kinds(outside, "statuspage")),
-        ("v1.1.1", ["incident"]),
+        playbook="partpulse-dashboard-rollback",
+        team="partpulse",
+        read_state=lambda outside: (
+            get_live_version(outside, "prj_partpulse"),
+            list_effect_kinds(outside, "statuspage"),
+        ),
+        expected=("v1.1.1", ["incident"]),
     ),
     PlaybookCase(
-        "partpulse-git-rollback",
-        "partpulse",
-        lambda outside: (
+        playbook="partpulse-git-rollback",
+        team="partpulse",
+        read_state=lambda outside: (
             "v1.2.0" in list_releases_on_main(outside, "partpulse/partpulse"),
             list_effect_kinds(outside, "github"),
         ),
-        (False, ["open_pull_request", "merge"]),
-        {"pull_request": "43"},
-        "revert",
+        expected=(False, ["open_pull_request", "merge"]),
+        inputs={"pull_request": "43"},
+        variant="revert",
     ),
     PlaybookCase(
-        "partpulse-git-rollback",
-        "partpulse",
-        lambda outside: list_releases_on_main(outside, "partpulse/partpulse"),
-        ["v1.1.0", "v1.1.1"],
-        {"method": "reset"},
-        "reset",
+        playbook="partpulse-git-rollback",
+        team="partpulse",
+        read_state=lambda outside: list_releases_on_main(outside, "partpulse/partpulse"),
+        expected=["v1.1.0", "v1.1.1"],
+        inputs={"method": "reset"},
+        variant="reset",
     ),
     PlaybookCase(
-        "partpulse-database-rollback",
-        "partpulse",
-        lambda outside: (get_live_version(outside, "prj_partpulse"), list_dispatched_workflows(outside)),
-        ("v1.1.1", ["database.yml"] * 3),
+        playbook="partpulse-database-rollback",
+        team="partpulse",
+        read_state=lambda outside: (get_live_version(outside, "prj_partpulse"), list_dispatched_workflows(outside)),
+        expected=("v1.1.1", ["database.yml"] * 3),
         variant="reverse-migration",
     ),
     PlaybookCase(
-        "partpulse-database-rollback",
-        "partpulse",
-        lambda outside: (
+        playbook="partpulse-database-rollback",
+        team="partpulse",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_partpulse"),
             get_database_state(outside, "supabase", "partpulse")["restores"],
         ),
-        ("v1.2.0", 1),
-        {"method": "restore", "moment": AN_HOUR_AGO},
-        "restore",
+        expected=("v1.2.0", 1),
+        inputs={"method": "restore", "moment": AN_HOUR_AGO},
+        variant="restore",
     ),
     PlaybookCase(
-        "partpulse-database-rollback",
-        "partpulse",
-        lambda outside: (
+        playbook="partpulse-database-rollback",
+        team="partpulse",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_partpulse"),
             get_database_state(outside, "supabase", "partpulse")["restores"],
         ),
-        ("v1.1.1", 1),
-        {"method": "restore", "moment": AN_HOUR_AGO},
-        "restore-from-before-a-migration",
+        expected=("v1.1.1", 1),
+        inputs={"method": "restore", "moment": AN_HOUR_AGO},
+        variant="restore-from-before-a-migration",
         setup=add_destructive_migration,
     ),
     PlaybookCase(
-        "partpulse-settings-rollback",
-        "partpulse",
-        lambda outside: (
+        playbook="partpulse-settings-rollback",
+        team="partpulse",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_partpulse"),
             get_env_variable(outside, "prj_partpulse", "PUBLIC_API_URL"),
         ),
-        ("v1.2.0", "https://partpulse.example/v2"),
-        {"variable": "PUBLIC_API_URL"},
+        expected=("v1.2.0", "https://partpulse.example/v2"),
+        inputs={"variable": "PUBLIC_API_URL"},
         setup=corrupt_variable("prj_partpulse", "partpulse"),
     ),
     PlaybookCase(
-        "derrimut-vercel-rollback", "derrimut", lambda outside: get_live_version(outside, "prj_derrimut"), "v3.4.2"
+        playbook="derrimut-vercel-rollback",
+        team="derrimut",
+        read_state=lambda outside: get_live_version(outside, "prj_derrimut"),
+        expected="v3.4.2",
     ),
     PlaybookCase(
-        "derrimut-vercel-rollback",
-        "derrimut",
-        lambda outside: get_live_version(outside, "prj_derrimut"),
-        "v3.4.2",
+        playbook="derrimut-vercel-rollback",
+        team="derrimut",
+        read_state=lambda outside: get_live_version(outside, "prj_derrimut"),
+        expected="v3.4.2",
         variant="at-once",
         severity="P0",
     ),
     PlaybookCase(
-        "derrimut-convex-rollback", "derrimut", lambda outside: get_convex_deployment(outside)["commit"], "0c7d8e5"
+        playbook="derrimut-convex-rollback",
+        team="derrimut",
+        read_state=lambda outside: get_convex_deployment(outside)["commit"],
+        expected="0c7d8e5",
     ),
     PlaybookCase(
-        "derrimut-database-restore",
-        "derrimut",
-        lambda outside: (
+        playbook="derrimut-database-restore",
+        team="derrimut",
+        read_state=lambda outside: (
             [data_import["state"] for data_import in get_convex_deployment(outside)["imports"]],
             send_request(f"{outside.get_url('site')}/derrimut/").status,
         ),
-        (["completed"], 200),
-        {"snapshot": "1772330400000000000"},
+        expected=(["completed"], 200),
+        inputs={"snapshot": "1772330400000000000"},
         severity="P0",
     ),
     PlaybookCase(
-        "derrimut-variable-rollback",
-        "derrimut",
-        lambda outside: (
+        playbook="derrimut-variable-rollback",
+        team="derrimut",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_derrimut"),
             get_env_variable(outside, "prj_derrimut", "PUBLIC_API_URL"),
         ),
-        ("v3.5.0", "https://www.derrimut.example/v2"),
-        {"variable": "PUBLIC_API_URL"},
+        expected=("v3.5.0", "https://www.derrimut.example/v2"),
+        inputs={"variable": "PUBLIC_API_URL"},
         setup=corrupt_variable("prj_derrimut", "derrimut"),
     ),
     PlaybookCase(
-        "pulse-feature-flag",
-        "pulse",
-        lambda outside: (
+        playbook="pulse-feature-flag",
+        team="pulse",
+        read_state=lambda outside: (
             [name for name, flag in outside.state("http")["flags"]["pulse"].items() if flag["enabled"]],
             get_live_version(outside, "prj_pulse"),
         ),
-        ([], "v1.2.3"),
+        expected=([], "v1.2.3"),
     ),
     PlaybookCase(
-        "pulse-instant-rollback",
-        "pulse",
-        lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "cachet")),
-        ("v1.2.2", ["incident"]),
+        playbook="pulse-instant-rollback",
+        team="pulse",
+        read_state=lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "cachet")),
+        expected=("v1.2.2", ["incident"]),
     ),
     PlaybookCase(
-        "pulse-git-revert",
-        "pulse",
-        lambda outside: list_releases_on_main(outside, "pulse/pulse-messages"),
-        ["v1.2.2"],
-        {"pull_request": "42"},
+        playbook="pulse-git-revert",
+        team="pulse",
+        read_state=lambda outside: list_releases_on_main(outside, "pulse/pulse-messages"),
+        expected=["v1.2.2"],
+        inputs={"pull_request": "42"},
     ),
     PlaybookCase(
-        "pulse-database-rollback",
-        "pulse",
-        lambda outside: (
+        playbook="pulse-database-rollback",
+        team="pulse",
+        read_state=lambda outside: (
             get_live_version(outside, "prj_pulse"),
             get_database_state(outside, "supabase", "pulse")["migrations"],
             list_dispatched_workflows(outside),
         ),
-        ("v1.2.2", [], [*["database.yml"] * 3, "smoke.yml"]),
-        {"migration": "20250118_split_view"},
+        expected=("v1.2.2", [], [*["database.yml"] * 3, "smoke.yml"]),
+        inputs={"migration": "20250118_split_view"},
     ),
     PlaybookCase(
-        "pulse-blue-green",
-        "pulse",
-        lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "vercel")),
-        ("v1.2.2", ["alias", "alias"]),
+        playbook="pulse-blue-green",
+        team="pulse",
+        read_state=lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "vercel")),
+        expected=("v1.2.2", ["alias", "alias"]),
     ),
     PlaybookCase(
-        "pulse-chaos-drill",
-        "pulse",
-        lambda outside: get_live_version(outside, "prj_pulsestaging"),
-        "v1.2.2",
-        {"scenario": "database"},
+        playbook="pulse-chaos-drill",
+        team="pulse",
+        read_state=lambda outside: get_live_version(outside, "prj_pulsestaging"),
+        expected="v1.2.2",
+        inputs={"scenario": "database"},
         kind="staging",
     ),
-    PlaybookCase("quick-rollback", "derrimut", lambda outside: get_live_version(outside, "prj_derrimut"), "v3.4.2"),
-    PlaybookCase("instant-rollback", "pulse", lambda outside: get_live_version(outside, "prj_pulse"), "v1.2.2"),
     PlaybookCase(
-        "go-forward",
-        "motion-mavericks",
-        lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
-        ("v2.31.1", True),
+        playbook="quick-rollback",
+        team="derrimut",
+        read_state=lambda outside: get_live_version(outside, "prj_derrimut"),
+        expected="v3.4.2",
+    ),
+    PlaybookCase(
+        playbook="instant-rollback",
+        team="pulse",
+        read_state=lambda outside: get_live_version(outside, "prj_pulse"),
+        expected="v1.2.2",
+    ),
+    PlaybookCase(
+        playbook="go-forward",
+        team="motion-mavericks",
+        read_state=lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
+        expected=("v2.31.1", True),
         target="v2.31.1",
         setup=roll_back_and_build_fix,
     ),
     PlaybookCase(
-        "go-forward",
-        "motion-mavericks",
-        lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
-        ("v2.31.1", False),
+        playbook="go-forward",
+        team="motion-mavericks",
+        read_state=lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
+        expected=("v2.31.1", False),
         target="v2.31.1",
         variant="promoting-by-hand",
         setup=set_up_manual_promotion,

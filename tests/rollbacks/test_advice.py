@@ -55,19 +55,14 @@ def rae(incident):
 
 
 def test_answers_determine_severity_and_timed_recovery_options(incident):
-    recommendation = assess_incident(incident, Symptoms(Symptom.ERRORS, 34))
+    recommendation = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34))
     rollback_option, *other_options = recommendation.advice.options
     assert (recommendation.judgement.severity, recommendation.judgement.respond_minutes) == ("P0", 5)
-    assert (rollback_option.offer.name, rollback_option.offer.minutes, rollback_option.offer.who) == (
-        "Whole release back",
-        8,
-        "Founder must approve",
-    )
-    assert (rollback_option.offer.lost, rollback_option.in_time, rollback_option.matrix_selected) == (
-        "38 links stop opening",
-        True,
-        True,
-    )
+    offer = rollback_option.offer
+    assert (offer.name, offer.who) == ("Whole release back", "Founder must approve")
+    assert offer.minutes == 8  # ROLLBACK_PLAYBOOK allows 5 minutes for approval and 3 for the run
+    assert offer.lost == "38 links stop opening"
+    assert (rollback_option.in_time, rollback_option.matrix_selected) == (True, True)
     assert {option.offer.way for option in other_options} == {"hotfix", "later"}
 
 
@@ -76,13 +71,13 @@ def test_playbook_of_another_service_is_not_recommended_or_default(incident):
         "minutes: 3", "minutes: 1"
     )
     RevisionFactory(organisation=incident.organisation, content=shop_playbook, published=True)
-    assert {
-        option.offer.playbook for option in assess_incident(incident, Symptoms(Symptom.ERRORS, 34)).advice.options
-    } == {"back", ""}
+    options = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34)).advice.options
+    assert {option.offer.playbook for option in options} == {"back", ""}  # hotfix and deferral have no playbook
     assert [playbook.slug for playbook, _ in list_available(incident, "rollback")] == ["back", "of-the-shop"]
 
 
 def test_matching_playbook_with_missing_connection_is_reported(incident):
+    # These symptoms match CACHE_PLAYBOOK, but the environment has no cache connection.
     assert assess_incident(incident, Symptoms(Symptom.APPEARANCE, 30)).unusable_playbooks == (
         ("Clear the cache", "Cache"),
     )
@@ -90,7 +85,7 @@ def test_matching_playbook_with_missing_connection_is_reported(incident):
 
 def test_advice_page_is_prefilled_from_incident(incident, rae):
     page = browser_for(rae).get(f"/rollbacks/advice/{incident.pk}/").content.decode()
-    assert 'value="100" id="advice_percent_0" checked' in page  # 34 % exceeds the matrix threshold of 20 %
+    assert 'value="100" id="advice_percent_0" checked' in page  # the incident's 34% exceeds the matrix threshold of 20%
     assert "Propose rollback to v1" in page
 
 
@@ -105,13 +100,15 @@ def test_declare_form_shows_advice_without_javascript_and_keeps_input(incident, 
         "summary": "Since lunch",
         "percent": "100",
     }
+    # The "Suggest severity" button shows advice without validating or submitting the form.
     response = client.post("/incidents/new/", {**form_data, "title": "", "wrong": "errors", "deed": "weigh"})
     page = response.content.decode()
-    assert (response.status_code, "Declare it as P0" in page, "Since lunch" in page) == (200, True, True)
+    assert (response.status_code, "Declare P0 incident" in page, "Since lunch" in page) == (200, True, True)
     assert "This field is required" not in page
     assert type(incident).objects.count() == 1
+    # A validation error keeps the advice, and a valid submission passes the answers on.
     invalid_response = client.post("/incidents/new/", {**form_data, "title": "", "wrong": "errors"})
-    assert (invalid_response.status_code, "Declare it as P0" in invalid_response.content.decode()) == (422, True)
+    assert (invalid_response.status_code, "Declare P0 incident" in invalid_response.content.decode()) == (422, True)
     declare_response = client.post("/incidents/new/", {**form_data, "wrong": "errors"})
     assert declare_response.url.endswith("/?wrong=errors&percent=100")
 
@@ -123,7 +120,7 @@ def test_choice_is_logged_with_answers_options_and_reason(incident, rae):
     )
     assert response.url == f"/rollbacks/new/?incident={incident.pk}&kind=rollback&playbook=back"
     event = Event.objects.for_incident(incident.pk).get(kind="way.chosen")
-    assert event.text.startswith("Rae chose “Whole release back”: No fix is in sight")
+    assert event.text.startswith("Rae chose “Whole release back”: A fix has no ETA")
     assert event.details["answers"] == {"wrong": "errors", "percent": 100, "fix": None, "workaround": False}
     assert {option["way"] for option in event.details["options"]} == {"rollback", "hotfix", "later"}
     assert get_default_answers(incident) == Symptoms(Symptom.ERRORS, 100)
@@ -136,7 +133,10 @@ def test_choice_against_advice_requires_reason(incident, rae):
     assert not Event.objects.filter(kind="way.chosen").exists()
     assert client.post(url, {**form_data, "reason": "One line, tested"}).url == incident.get_absolute_url()
     event = Event.objects.get(kind="way.chosen")
-    assert event.text == "Rae chose “Fix it and roll forward”, where “Whole release back” was advised: One line, tested"
+    assert (
+        event.text
+        == "Rae chose “Fix and roll forward” instead of the recommended “Whole release back”: One line, tested"
+    )
     assert event.details["as_advised"] is False
 
 
@@ -146,6 +146,7 @@ def test_api_returns_advice_and_records_decision(incident, rae):
         f"/api/v1/incidents/{incident.pk}/advice", {"wrong": "errors", "fix_minutes": 10**12}
     )
     assert out_of_range_response.status_code == 422
+    # The severity comes from the first rule of ROLLBACK_PLAYBOOK, on line 7.
     advice = client.get(f"/api/v1/incidents/{incident.pk}/advice", {"wrong": "errors", "fix_minutes": 60}).json()
     assert advice["severity"]["by_the_matrix"] == "P0"
     assert advice["severity"]["rule"] == {"issue": "Requests fail", "severity": "P0", "playbook": "back", "line": 7}
@@ -157,6 +158,7 @@ def test_api_returns_advice_and_records_decision(incident, rae):
         content_type="application/json",
     )
     assert (decision_response.status_code, decision_response.json()["kind"]) == (201, "way.chosen")
+    # One matrix row per rule in the two playbooks.
     rows = client.get("/api/v1/matrix").json()["items"]
     assert [(row["severity"], row["who_agrees"]) for row in rows] == [
         ("P0", "Founder must approve"),
@@ -173,6 +175,7 @@ def test_stakeholder_cannot_view_advice(incident):
 
 
 def test_matrix_page_lists_all_rules_and_flags_conflicts(incident, rae):
+    # A second playbook that assigns a different severity to the same symptoms.
     text = (
         ROLLBACK_PLAYBOOK.replace("slug: back", "slug: more")
         .replace("severity: P0", "severity: P1")
@@ -180,7 +183,7 @@ def test_matrix_page_lists_all_rules_and_flags_conflicts(incident, rae):
     )
     RevisionFactory(organisation=incident.organisation, content=text, published=True)
     page = browser_for(rae).get("/matrix/").content.decode()
-    assert "Some rows contradict each other." in page
-    assert "Requests fail, for more than 10 % of the users" in page
+    assert "Some rows conflict." in page
+    assert "Request errors, affecting more than 10% of users" in page
     author = PersonFactory(organisation=incident.organisation, roles=["reliability-partner"])
     assert "/playbooks/back/draft/parts/use/" in browser_for(author).get("/matrix/").content.decode()

@@ -38,16 +38,20 @@ def list_chat_messages(reason_prefix: str) -> list[str]:
 def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     now = timezone.now()
+    # Operators are notified immediately, after 5 minutes, and then at every multiple of 15 minutes.
     minutes = [0, 1, 5, 6, 14, 15, 29, 30, 45]
     notified_counts = [stopped_runs.notify_operators(now + timedelta(minutes=minute)) for minute in minutes]
     assert notified_counts == [1, 0, 1, 0, 0, 1, 0, 1, 1]
     first_message = list_chat_messages("stopped:")[0]
-    assert "“maintenance” is on. Visitors get the maintenance page until the run goes on." in first_message
-    assert "Step 2 of 3, by hand: Look at the data" in first_message
+    assert "“maintenance” is on. Visitors will see the maintenance page until the run continues." in first_message
+    assert "Step 2 of 3 (manual): Look at the data" in first_message
     assert f"/rollbacks/{rollback.pk}/steps/2/" in first_message
-    assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, "a pager repeats by itself"
+    assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, (
+        "the paging provider repeats its own alerts"
+    )
     delivery.deliver_due()
     assert scenario.rae.email in {email for message in mail.outbox for email in message.to}
+    # Completing the manual step stops the reminders.
     requests.request_adoption(rollback, 2, by=scenario.rae, reason="Compared", evidence="The newest 20 rows")
     assert stopped_runs.notify_operators(now + timedelta(hours=1)) == 0
 
@@ -58,16 +62,14 @@ def test_run_page_warns_when_no_one_was_notified(scenario: Scenario, settings: A
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     assert stopped_runs.notify_operators() == 1
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "<b>Nobody was notified.</b> No chat, mail or pager is connected here. Call " in page
+    assert "<b>No one was notified.</b> No chat, email or paging connection is configured. Call " in page
 
 
 def test_proposal_page_warns_when_no_channel_is_configured(scenario: Scenario, settings: Any) -> None:
     settings.EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
     scenario.environment.connections.filter(role__in=["chat", "paging"]).delete()
-    browser, warning = (
-        sign_in(scenario.rae),
-        "<b>Nobody can be told.</b> No chat, mail server or phone is set up for this. Call ",
-    )
+    browser = sign_in(scenario.rae)
+    warning = "<b>Approvers cannot be notified.</b> No chat, email or push notification channel is configured. Call "
     scenario.publish(MAINTENANCE_PLAYBOOK)
     form = browser.get(f"/rollbacks/new/?incident={scenario.incident.pk}&playbook=behind-the-page").content.decode()
     assert warning in form
@@ -82,24 +84,22 @@ def test_chat_is_notified_of_run_start_and_end(scenario: Scenario) -> None:
     assert list_chat_messages("started:")[0].startswith("Started: Roll back portal")
     scenario.run(rollback)
     assert [run_notifications.announce_runs(), run_notifications.announce_runs()] == [1, 0]
-    assert "production stays on v2.30.4 until somebody rolls forward" in list_chat_messages("ended:")[0]
+    assert "production stays on v2.30.4 until someone rolls forward" in list_chat_messages("ended:")[0]
 
 
 def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -> None:
     resend = ConnectionFactory(organisation=scenario.organisation, provider="resend", simulators=scenario.outside)
     link_fields = {"organisation": scenario.organisation, "environment": scenario.environment, "connection": resend}
     EnvironmentConnection.objects.create(**link_fields, role="mail")
-    check = "  - {name: It answers, check: {path: /api/health, status: 299, within_seconds: 1}}\n"
-    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + check)))
-    assert (rollback.state, run_notifications.announce_runs() > 0, run_notifications.announce_runs()) == (
-        "failed",
-        True,
-        0,
-    )
+    failing_check = "  - {name: It answers, check: {path: /api/health, status: 299, within_seconds: 1}}\n"
+    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + failing_check)))
+    assert rollback.state == "failed"
+    assert run_notifications.announce_runs() > 0
+    assert run_notifications.announce_runs() == 0, "a run is announced only once"
     mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
     assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", scenario.rae)
-    assert "Live now: v2.30.4." in mail.text
-    assert "Done: step 1." in mail.text
+    assert "Live release: v2.30.4." in mail.text
+    assert "Completed: step 1." in mail.text
 
 
 def test_chat_step_mentions_playbook_role_but_not_role_in_incident_title(scenario: Scenario) -> None:

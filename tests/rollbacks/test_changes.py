@@ -44,6 +44,7 @@ def logged_loss(run: Rollback) -> str:
 
 
 def loss_metric(stage: Scenario) -> tuple[int, int]:
+    """Return the data loss metric for the incident as (runs with data loss, all runs)."""
     day = stage.incident.declared_at.date()
     selection = Selection(stage.organisation, FULL_VISIBILITY, day, day, incident=stage.incident.pk)
     loss_rate = aggregation.aggregate_metrics(selection)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
@@ -63,9 +64,7 @@ def failed(scenario: Scenario) -> Rollback:
     return run
 
 
-def test_summaries_name_the_changes_instead_of_quoting_the_refused_request(
-    scenario: Scenario, failed: Rollback
-) -> None:
+def test_summaries_list_changes_without_quoting_provider_error(scenario: Scenario, failed: Rollback) -> None:
     next_step = hooks.get_next_step(scenario.incident, None)
     for summary in (failed.reason, format_ended_message(failed), str(next_step)):
         assert failed.steps.get(position=2).message not in summary
@@ -81,7 +80,7 @@ def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, fai
     context = run_page.build_shared_context(failed)
     assert failed.steps.get(position=2).message not in context["status_summary"]
     assert context["steps"][2]["word"] == "Not run"
-    assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Not accepted"
+    assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Rejected"
 
 
 def test_steps_that_never_ran_lose_no_data(scenario: Scenario, failed: Rollback) -> None:
@@ -89,7 +88,7 @@ def test_steps_that_never_ran_lose_no_data(scenario: Scenario, failed: Rollback)
     assert (logged_loss(failed), list_data_losses(scenario.incident), loss_metric(scenario)) == ("none", [], (0, 1))
 
 
-def test_a_failed_run_reports_the_loss_of_a_step_that_ran(scenario: Scenario) -> None:
+def test_failed_run_reports_data_loss_of_executed_step(scenario: Scenario) -> None:
     run = scenario.run(start(scenario, CACHE, FAILING_CHECK % "halt", MANUAL))
     assert run.state == "failed"
     assert list_data_losses(scenario.incident) == [
@@ -98,7 +97,7 @@ def test_a_failed_run_reports_the_loss_of_a_step_that_ran(scenario: Scenario) ->
     assert (logged_loss(run), loss_metric(scenario)) == ("; ".join(list_data_losses(scenario.incident)), (1, 1))
 
 
-def test_a_manual_step_may_have_run_before_the_cancellation(scenario: Scenario) -> None:
+def test_cancelled_manual_step_is_reported_as_unconfirmed(scenario: Scenario) -> None:
     run = scenario.run(start(scenario, FLAGS, MANUAL, CACHE))
     lifecycle.cancel(run, by=scenario.rae, reason="Fixed forward")
     run = scenario.run(run)
@@ -106,18 +105,18 @@ def test_a_manual_step_may_have_run_before_the_cancellation(scenario: Scenario) 
     assert (run.state, effects(run)) == ("cancelled", {1: "changed", 2: "unknown", 3: "unchanged"})
 
 
-def test_a_compensated_step_is_not_reported_as_in_effect(scenario: Scenario) -> None:
+def test_compensated_step_is_reported_as_undone(scenario: Scenario) -> None:
     run = scenario.run(start(scenario, FLAGS, FAILING_CHECK % "compensate"))
     assert (run.state, effects(run)) == ("failed", {1: "undone"})
 
 
-def test_a_partly_applied_step_names_only_the_parts_that_changed(scenario: Scenario) -> None:
+def test_partially_applied_step_lists_only_changed_parts(scenario: Scenario) -> None:
     run = start(scenario, FLAGS)
     scenario.outside.inject_fault("status", slug="launchdarkly", status=422, path=FLAG_NAMES[1], times=9)
     (change,) = as_json(scenario.run(run))["changes"]
     assert (change["effect"], change["parts"]) == ("partial", FLAG_NAMES[:1])
 
 
-def test_an_ambiguous_attempt_is_reported_as_unknown(scenario: Scenario, unverifiable_rollback: Rollback) -> None:  # noqa: F811
+def test_ambiguous_attempt_is_reported_as_unknown(scenario: Scenario, unverifiable_rollback: Rollback) -> None:  # noqa: F811
     lifecycle.cancel(unverifiable_rollback, by=scenario.rae, reason="Fixed forward")
     assert effects(scenario.run(unverifiable_rollback)) == {1: "unknown"}

@@ -42,7 +42,7 @@ def test_future_dated_observations_are_not_current(scenario: Scenario) -> None:
     assert worker.count_live_workers() == 0
 
 
-@pytest.mark.parametrize("restarted", [False, True], ids=["by the same worker", "by the next one"])
+@pytest.mark.parametrize("restarted", [False, True], ids=["same worker", "restarted worker"])
 def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario, caplog: Any, restarted: bool) -> None:
     clock = run_worker_with_skewed_clock(scenario)
     if restarted:
@@ -56,7 +56,7 @@ def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario,
     assert (scenario.environment.live, get_live_status(scenario.environment).is_current) == (scenario.good, True)
     assert get_health(scenario.environment).state == "in_order"
     clock.check()
-    assert caplog.text.count("was set back by") == 1
+    assert caplog.text.count("clock jumped backwards by") == 1
 
 
 def test_unchanged_provider_state_becomes_current_again(scenario: Scenario) -> None:
@@ -72,7 +72,7 @@ def test_clock_skew_on_one_machine_does_not_block_others(scenario: Scenario) -> 
     host.clear_cache()
     deploy_externally(scenario, "v2.30.4")
     assert host_polling.poll_now(scenario.environment).live == scenario.bad, (
-        "read before the last word, it may have asked before"
+        "the first poll is ignored because it may predate the future-dated observation"
     )
     scenario.environment.refresh_from_db()
     assert host_polling.poll_now(scenario.environment).live == scenario.good

@@ -99,7 +99,7 @@ def list_branch_changes(repository: dict[str, Any], branch: str = "main") -> lis
     return changes
 
 
-def test_a_release_is_reverted_deployed_and_tracked(github_scenario: Scenario, theo: Person) -> None:
+def test_release_is_reverted_deployed_and_tracked(github_scenario: Scenario, theo: Person) -> None:
     rollback = github_scenario.run(approve_with_losses(github_scenario.propose(REVERT_PLAYBOOK), theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
     assert "v2.31.0" not in list_branch_changes(get_repository(github_scenario))
@@ -125,9 +125,9 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     hosted.clear_cache()
     live = host_polling.poll_now(github_scenario.environment).live
     assert live is not None
-    assert (live.version, live.discovered) == ("v2.30.5", True), "a new build of the code without the release"
+    assert (live.version, live.discovered) == ("v2.30.5", True), "the revert is deployed as a new release"
     event = Event.objects.filter(kind__startswith="deployment.").latest("id")
-    assert f"{rollback.reference} may have done it" in event.text
+    assert f"may have been made by {rollback.reference}" in event.text
     assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
     assert bad.rolled_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
@@ -147,7 +147,7 @@ def test_same_playbook_works_with_other_code_host_and_tracker(
 
 def test_tracker_role_rejects_code_actions(scenario: Scenario) -> None:
     connect_providers(scenario, "github", "github")
-    with pytest.raises(InvalidInputError, match=r"uses tracker\.keep_branch, which no provider has"):
+    with pytest.raises(InvalidInputError, match=r"uses unknown action tracker\.keep_branch"):
         scenario.propose(RESET_PLAYBOOK.replace("code.", "tracker."))
 
 
@@ -155,8 +155,9 @@ def test_forced_reset_requires_loss_approval_and_keeps_backup_branch(github_scen
     rollback = github_scenario.propose(RESET_PLAYBOOK)
     plan = json.loads(bytes(rollback.plan.canonical))
     preview = plan["steps"][1]["airlock"][""]
-    assert preview["loses"].startswith("4 commits of main after 4be02aa")
-    assert preview["safety_copy"].startswith("The branch kept-by-rollback-portal/main-9c41e7decc90")
+    # In the simulated repository, v2.30.4 is commit 4be02aa and the head of main is 9c41e7decc90.
+    assert preview["loses"].startswith("4 commits on main after 4be02aa")
+    assert preview["safety_copy"].startswith("Branch kept-by-rollback-portal/main-9c41e7decc90")
     assert rollback.approval_request.confirm == "portal"
     assert rollback.approval_request.required_permission == "approve_destruction"
     rollback = github_scenario.run(approve_with_losses(rollback, theo))
@@ -169,11 +170,11 @@ def test_forced_reset_requires_loss_approval_and_keeps_backup_branch(github_scen
 
 def test_reset_of_protected_branch_is_rejected_at_proposal(github_scenario: Scenario) -> None:
     github_scenario.outside.run_action("github", "protect", repository=REPOSITORY, branch="main")
-    with pytest.raises(InvalidInputError, match="forbids force pushes"):
+    with pytest.raises(InvalidInputError, match="blocks force pushes"):
         github_scenario.propose(RESET_PLAYBOOK)
 
 
-def test_a_push_after_the_approval_stops_the_reset(github_scenario: Scenario, theo: Person) -> None:
+def test_push_after_approval_stops_reset(github_scenario: Scenario, theo: Person) -> None:
     rollback = approve_with_losses(github_scenario.propose(RESET_PLAYBOOK), theo)
     github_scenario.outside.run_action("github", "commit", repository=REPOSITORY, message="Pushed meanwhile")
     rollback = github_scenario.run(rollback)

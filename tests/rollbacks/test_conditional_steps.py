@@ -47,12 +47,12 @@ steps:
     ("steps", "expected_steps", "expected_reasons"),
     [
         ("  - {name: a, human: a, only_if: release.migrations}\n  - {name: b, human: b}", ["b"],
-         ["the release ran no migration"]),
+         ["the release ran no migrations"]),
         ("  - {name: a, human: a, only_if: [not release.flags, incident.severity is P0]}\n  - {name: b, human: b}",
-         ["b"], ["the release turned flags on and the incident's severity is not P0"]),
+         ["b"], ["the release enabled feature flags and the incident severity is not P0"]),
         (MAINTENANCE % ("", ""), ["Page up", "Fix it", "Page down"], []),
         (MAINTENANCE % (", only_if: release.migrations", ""), ["Fix it"],
-         ["the release ran no migration", "“page” is not turned on"]),
+         ["the release ran no migrations", "“page” is not enabled"]),
         (MAINTENANCE % ("", ", only_if: release.migrations"), ["Page up", "Fix it", "Page down"], []),
     ],
 )  # fmt: skip
@@ -70,9 +70,10 @@ def test_plan_left_without_changing_steps_is_rejected_with_reasons() -> None:
     )
     filtered_definition, omitted = select_steps(full_definition, FACTS)
     with pytest.raises(
-        InvalidInputError, match=r"would change nothing here.*“Undo it”, because the release ran no migr"
+        InvalidInputError, match=r"would make no changes.*“Undo it” because the release ran no migrations"
     ):
         require_effective_plan(full_definition, filtered_definition.steps, omitted)
+    # A playbook that only ever had checks is accepted, even if all of them are omitted.
     checks_only = parse(PLAYBOOK_HEADER + "  - {name: a, check: {path: /}, only_if: release.migrations}")
     require_effective_plan(checks_only, (), select_steps(checks_only, FACTS)[1])
 
@@ -87,12 +88,13 @@ def test_plan_lists_omitted_steps_and_numbers_remaining_steps(scenario: Any) -> 
         omitted
         == plan["left_out"]
         == [
-            {"name": "Turn the flags off", "because": "the release turned flags on"},
+            {"name": "Turn the flags off", "because": "the release enabled feature flags"},
             {"name": "Repair the rows", "because": "“corrupted” is empty or “no”"},
         ]
     )
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "<b>Repair the rows</b>: “corrupted” is empty" in page
+    # The proposal form strikes through omitted steps. Providing the input enables the repair step.
     form = sign_in(scenario.rae).get(
         f"/rollbacks/new/?incident={scenario.incident.pk}&playbook=conditional&input-corrupted=4"
     )
@@ -112,4 +114,4 @@ def test_destructive_manual_step_makes_plan_destructive(scenario: Any) -> None:
     assert rollback.approval_request.confirm == "portal"
     assert "destructive" in rollback.approval_request.rule["decided_by"]["situation"]["impacts"]
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "To be seen: The list is empty." in page
+    assert "Expected result: The list is empty." in page

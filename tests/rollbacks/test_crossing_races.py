@@ -42,6 +42,7 @@ def test_vote_racing_with_replan_is_void_or_stale(
     proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
     for round_number in range(ROUNDS):
         old_request_id = proposed_rollback.approval_request_id
+        # Trailing whitespace gives each round's plan a different hash.
         new_draft = replace(draft, canonical=draft.canonical + b" " * (round_number + 1))
         vote_outcome, replan_outcome = racer_pool.run_interleaved(
             round_number,
@@ -67,6 +68,7 @@ def test_final_vote_racing_with_replan_starts_only_approved_plan(
         rollback = clone_rollback(proposed_rollback, 100 + round_number, TWO_APPROVER_RULE)
         make_approve_action(rollback, scenario.ava)()
         round_input = replace(proposal_input, rollback_id=rollback.pk)
+        # Trailing whitespace gives each round's plan a different hash.
         new_draft = replace(draft, canonical=draft.canonical + b" " * (round_number + 1))
         vote_outcome, replan_outcome = racer_pool.run_interleaved(
             round_number,
@@ -88,6 +90,7 @@ def test_vote_racing_with_expiry_has_one_outcome(
             proposed_rollback, 100 + round_number, {"all_of": ["founder"]}, expires_minutes=0.03 / 60
         )
         expires_at = rollback.approval_request.expires_at
+        # Sweep the vote from just before the expiry time to just after it.
         offset = timedelta(microseconds=400 * (round_number - ROUNDS // 2))
         vote_outcome, expiry_outcome = racer_pool.run_simultaneously(
             partial(run_at, expires_at + offset, make_approve_action(rollback, scenario.ava)),
@@ -97,13 +100,14 @@ def test_vote_racing_with_expiry_has_one_outcome(
         rollback = Rollback.objects.select_related("approval_request").get(pk=rollback.pk)
         final_state = (rollback.state, rollback.approval_request.state, rollback.approval_request.votes.count())
         assert final_state == (("queued", "granted", 1) if vote_outcome else ("expired", "expired", 0))
+        # RG009 and RG018 are raised by the database triggers for an expired or missing approval.
         assert collect_error_codes([vote_outcome]) <= {"expired", "decided", "RG009", "RG018"}
         if vote_outcome:
             assert rollback.approval_request.votes.get().consumed_at < expires_at
             force_state(rollback, "cancelled")
 
 
-@pytest.mark.parametrize("action", ["cancel", "vote", "plan again"])
+@pytest.mark.parametrize("action", ["cancel", "vote", "replan"])
 def test_vote_and_concurrent_action_do_not_deadlock(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback, action: str
 ) -> None:
@@ -115,7 +119,7 @@ def test_vote_and_concurrent_action_do_not_deadlock(
     actions: dict[str, Callable[[], Any]] = {
         "cancel": partial(lifecycle.cancel, rollback, by=scenario.rae, reason="Enough"),
         "vote": make_approve_action(rollback, scenario.cleo),
-        "plan again": partial(proposals.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
+        "replan": partial(proposals.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
     }
     vote_outcome, _ = racer_pool.run_overlapping(
         partial(ApprovalRequest.objects.select_for_update().get, pk=rollback.approval_request_id),

@@ -65,7 +65,7 @@ def test_run_cannot_be_queued_without_all_approvals(scenario: Any) -> None:
     rollback = scenario.propose()
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(state="queued")
-    assert get_sqlstate(exc_info) == "RG018"
+    assert get_sqlstate(exc_info) == "RG018"  # required approvals are missing
 
 
 def test_vote_does_not_count_after_role_is_revoked(scenario: Any) -> None:
@@ -82,14 +82,14 @@ def test_rollback_cannot_be_inserted_as_running(scenario: Any) -> None:
     rollback.pk, rollback.number, rollback.state = uuid.uuid4(), 99, "running"
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         rollback.save(force_insert=True)
-    assert get_sqlstate(exc_info) == "RG005"
+    assert get_sqlstate(exc_info) == "RG005"  # invalid initial state
 
 
 def test_plan_is_immutable_and_cannot_be_swapped(scenario: Any) -> None:
     rollback = scenario.propose()
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Plan.objects.filter(pk=rollback.plan_id).update(canonical=b"{}")
-    assert get_sqlstate(exc_info) == "RG011"
+    assert get_sqlstate(exc_info) == "RG011"  # immutable row
     other_plan = Plan.objects.create(organisation=scenario.organisation, canonical=b"{}")
     with pytest.raises(IntegrityError), transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(plan=other_plan)
@@ -115,7 +115,7 @@ def test_intent_requires_current_fence(running_rollback: Rollback) -> None:
     running_rollback.refresh_from_db()
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence - 1)
-    assert get_sqlstate(exc_info) == "RG002"
+    assert get_sqlstate(exc_info) == "RG002"  # stale fencing token
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence, row_fence=running_rollback.fence - 1)
     assert get_sqlstate(exc_info) == "RG002"
@@ -127,7 +127,7 @@ def test_stale_worker_cannot_write_outcome(running_rollback: Rollback) -> None:
         with connection.cursor() as cursor:
             cursor.execute("SELECT set_config('app.fence', %s, true)", [str(running_rollback.fence - 1)])
         Attempt.objects.filter(pk=attempt.pk).update(state="succeeded")
-    assert get_sqlstate(exc_info) == "RG002"
+    assert get_sqlstate(exc_info) == "RG002"  # stale fencing token
 
 
 def write_logged_intent(running: Rollback) -> Attempt:
@@ -152,13 +152,13 @@ def write_logged_intent(running: Rollback) -> Attempt:
 def test_attempt_without_audit_event_is_rejected(running_rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence)
-    assert get_sqlstate(exc_info) == "RG012"
+    assert get_sqlstate(exc_info) == "RG012"  # change without an audit event
 
 
 def test_intents_are_written_in_step_order_one_at_a_time(running_rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence, position=2)
-    assert get_sqlstate(exc_info) == "RG004"
+    assert get_sqlstate(exc_info) == "RG004"  # step out of order
     write_logged_intent(running_rollback)
     with pytest.raises(IntegrityError):
         write_intent(running_rollback, running_rollback.fence, number=2)
@@ -167,11 +167,11 @@ def test_intents_are_written_in_step_order_one_at_a_time(running_rollback: Rollb
 def test_attempt_starts_in_flight_and_cannot_be_deleted(running_rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence, state="succeeded")
-    assert get_sqlstate(exc_info) == "RG005"
+    assert get_sqlstate(exc_info) == "RG005"  # invalid initial state
     attempt = write_logged_intent(running_rollback)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         attempt.delete()
-    assert get_sqlstate(exc_info) == "RG011"
+    assert get_sqlstate(exc_info) == "RG011"  # immutable row
 
 
 def test_in_flight_attempt_cannot_jump_to_reconciled(running_rollback: Rollback) -> None:
@@ -180,10 +180,10 @@ def test_in_flight_attempt_cannot_jump_to_reconciled(running_rollback: Rollback)
         with connection.cursor() as cursor:
             cursor.execute("SELECT set_config('app.fence', %s, true)", [str(running_rollback.fence)])
         Attempt.objects.filter(pk=attempt.pk).update(state="reconciled_applied")
-    assert get_sqlstate(exc_info) == "RG006"
+    assert get_sqlstate(exc_info) == "RG006"  # invalid attempt transition
 
 
-def test_a_freeze_stops_the_next_intent(scenario: Any, running_rollback: Rollback) -> None:
+def test_freeze_blocks_next_intent(scenario: Any, running_rollback: Rollback) -> None:
     freezes.freeze(
         scenario.organisation,
         by=SYSTEM,
@@ -195,23 +195,23 @@ def test_a_freeze_stops_the_next_intent(scenario: Any, running_rollback: Rollbac
     )
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence)
-    assert get_sqlstate(exc_info) == "RG001"
+    assert get_sqlstate(exc_info) == "RG001"  # rollback freeze
 
 
 def test_intent_is_rejected_after_cancellation(scenario: Any, running_rollback: Rollback) -> None:
     lifecycle.cancel(running_rollback, by=scenario.rae, reason="Enough")
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(running_rollback, running_rollback.fence)
-    assert get_sqlstate(exc_info) == "RG003"
+    assert get_sqlstate(exc_info) == "RG003"  # not allowed in this state
 
 
 def test_fence_cannot_decrease_and_unlogged_final_state_is_rejected(running_rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=running_rollback.pk).update(fence=running_rollback.fence - 1)
-    assert get_sqlstate(exc_info) == "RG008"
+    assert get_sqlstate(exc_info) == "RG008"  # fencing token decreased
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=running_rollback.pk).update(state="failed")
-    assert get_sqlstate(exc_info) == "RG012"
+    assert get_sqlstate(exc_info) == "RG012"  # change without an audit event
 
 
 def test_fifty_workers_get_one_lease(scenario: Any) -> None:

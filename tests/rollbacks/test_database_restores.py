@@ -100,7 +100,7 @@ def test_neon_branch_is_previewed_backed_up_and_restored(scenario: Scenario, the
 def test_restore_outside_retention_window_is_rejected_at_proposal(scenario: Scenario) -> None:
     connect_database(scenario, "neon")
     playbook_text = NEON_PLAYBOOK.replace("lsn: 2/F49F000", 'time: "2020-01-01T00:00:00Z"')
-    with pytest.raises(InvalidInputError, match="outside of what Neon can go back to"):
+    with pytest.raises(InvalidInputError, match="outside the restore window"):
         scenario.propose(playbook_text)
 
 
@@ -140,7 +140,7 @@ def test_second_restore_creates_separate_restore_point(scenario: Scenario, theo:
         effect["name"] for effect in scenario.outside.effects("supabase") if effect["kind"] == "create_restore_point"
     ]
     assert len(set(restore_points)) == 2
-    assert {name[:-6] for name in restore_points} == {"before-inc-1-"}
+    assert {name[:-6] for name in restore_points} == {"before-inc-1-"}  # without the unique suffix
 
 
 def test_api_lists_backups_for_playbook(scenario: Scenario) -> None:
@@ -155,5 +155,6 @@ def test_api_lists_backups_for_playbook(scenario: Scenario) -> None:
         .get(f"/api/v1/incidents/{scenario.incident.pk}/backups", {"playbook": slug})
         .json()
     )
+    # The simulator's two newest backups.
     assert [backup["reference"] for backup in payload["inputs"]["backup"]][:2] == ["4007", "4006"]
     assert payload["inputs"]["backup"][0]["made_at"].endswith("Z")

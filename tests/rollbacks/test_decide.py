@@ -31,7 +31,7 @@ from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 
 NOW = datetime(2026, 8, 18, 4, 12, tzinfo=UTC)
-COMPARE_MANUALLY_MESSAGE = "The rows could not be counted before the run: x Compare them by hand."
+COMPARE_MANUALLY_MESSAGE = "Could not record row counts before the run: x Compare the counts manually."
 
 
 def make_step(position: int = 1, state: str = "running", **fields: Any) -> StepSnapshot:
@@ -60,15 +60,18 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
         (make_run(make_step(attempts=make_attempts("ambiguous"))), Reconcile(1)),
         (make_run(make_step(attempts=make_attempts("rejected", message="no"))), Fail(1, "no")),
         (make_run(make_step(attempts=make_attempts("not_sent", retryable=True))), Send(1, "")),
-        (make_run(make_step(attempts=make_attempts("conflict", message="who knows"))), AskOperator(1, "who knows")),
+        (
+            make_run(make_step(attempts=make_attempts("conflict", message="outcome unknown"))),
+            AskOperator(1, "outcome unknown"),
+        ),
         (make_run(make_step(attempts=make_attempts("conflict"), allowed_after=1)), Send(1, "")),
         (
             make_run(make_step(attempts=make_attempts("rejected", needs_operator=True, message="x"))),
             AskOperator(1, "x"),
         ),
         (
-            make_run(make_step(on_failure="continue", attempts=make_attempts("conflict", message="who knows"))),
-            Fail(1, "who knows"),
+            make_run(make_step(on_failure="continue", attempts=make_attempts("conflict", message="outcome unknown"))),
+            Fail(1, "outcome unknown"),
         ),
         (
             make_run(
@@ -133,8 +136,8 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
         (make_run(make_step(state="pending", agreement="refused"), state="needs_operator"), Idle()),
     ],
 )
-def test_decide_returns_expected_next_action(view: RunSnapshot, decision: object) -> None:
-    assert decide(view, NOW) == decision
+def test_decide_returns_expected_next_action(snapshot: RunSnapshot, decision: object) -> None:
+    assert decide(snapshot, NOW) == decision
 
 
 @given(
@@ -146,7 +149,7 @@ def test_decide_returns_expected_next_action(view: RunSnapshot, decision: object
 def test_unapproved_step_never_begins(kind: str, agreement: str, before: list[str], asked_to: str) -> None:
     finished_steps = [make_step(position, state) for position, state in enumerate(before, start=1)]
     unapproved_step = make_step(len(finished_steps) + 1, "pending", kind=kind, agreement=agreement, message="No.")
-    view = make_run(
+    snapshot = make_run(
         *finished_steps,
         unapproved_step,
         make_step(len(finished_steps) + 2, "pending"),
@@ -154,45 +157,47 @@ def test_unapproved_step_never_begins(kind: str, agreement: str, before: list[st
         pause_requested=asked_to == "pause",
         cancel_requested=asked_to == "cancel",
     )
-    assert not isinstance(decide(view, NOW), BeginStep | Send | Verify | PassGate)
+    assert not isinstance(decide(snapshot, NOW), BeginStep | Send | Verify | PassGate)
 
 
 def test_rejected_step_approval_compensates_and_fails_with_reason() -> None:
     succeeded_step = make_step(1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"))
-    rejected_step = make_step(2, "pending", agreement="refused", message="Tess says no.")
+    rejected_step = make_step(2, "pending", agreement="refused", message="Rejected by Tess.")
     assert decide(make_run(succeeded_step, rejected_step, compensating=True), NOW) == Undo(1, "")
     compensated_step = replace(succeeded_step, compensated=True)
     assert decide(make_run(compensated_step, rejected_step, compensating=True), NOW) == Finish(
-        "failed", "Tess says no."
+        "failed", "Rejected by Tess."
     )
 
 
 def test_retryable_rejection_waits_until_retry_time() -> None:
     retry_at = NOW + timedelta(seconds=30)
-    view = make_run(make_step(attempts=make_attempts("rejected", retryable=True, retry_at=retry_at)))
-    assert decide(view, NOW) == Wait(retry_at)
-    assert decide(view, retry_at) == Send(1, "")
+    snapshot = make_run(make_step(attempts=make_attempts("rejected", retryable=True, retry_at=retry_at)))
+    assert decide(snapshot, NOW) == Wait(retry_at)
+    assert decide(snapshot, retry_at) == Send(1, "")
 
 
 def test_exhausted_attempts_need_operator() -> None:
-    view = make_run(
-        make_step(attempts=make_attempts(*["not_sent"] * 5, retryable=True, message="Away."), max_attempts=5)
+    snapshot = make_run(
+        make_step(attempts=make_attempts(*["not_sent"] * 5, retryable=True, message="Unavailable."), max_attempts=5)
     )
-    decision = decide(view, NOW)
+    decision = decide(snapshot, NOW)
     assert isinstance(decision, AskOperator)
-    assert "5 times" in decision.reason
+    assert "after 5 attempts" in decision.reason
 
 
 def test_optional_step_is_retried_until_deadline() -> None:
     optional_step = make_step(
-        on_failure="continue", attempts=make_attempts("not_sent", retryable=True, message="Away."), tried_until=NOW
+        on_failure="continue",
+        attempts=make_attempts("not_sent", retryable=True, message="Unavailable."),
+        tried_until=NOW,
     )
     assert decide(make_run(optional_step), NOW - timedelta(seconds=1)) == Send(1, "")
-    assert decide(make_run(optional_step), NOW) == Fail(1, "Away.")
+    assert decide(make_run(optional_step), NOW) == Fail(1, "Unavailable.")
     assert decide(make_run(replace(optional_step, allowed_after=1)), NOW) == Send(1, ""), (
-        "somebody wants it tried again"
+        "an operator's retry overrides the deadline"
     )
-    assert decide(make_run(replace(optional_step, attempts={})), NOW) == Send(1, ""), "once at least"
+    assert decide(make_run(replace(optional_step, attempts={})), NOW) == Send(1, ""), "the first attempt is always made"
 
 
 def test_failed_compensation_needs_operator() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 import pytest
@@ -43,9 +44,10 @@ def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, 
     browser, path = sign_in(scenario.ava), f"/rollbacks/{pending_rollback.pk}/"
     page = browser.get(path).content.decode()
     assert "The background worker is not running." in page
-    assert "now: the background worker is not running." in page
+    assert "because the background worker is not running." in page
     assert "data-approve" not in page
     assert "Reject" in page
+    # The page polls with the worker count it last saw (`were`). 204 means no change.
     assert browser.get(f"{path}workers/?were=0").status_code == 204
     worker.write_heartbeat()
     refreshed_page = browser.get(f"{path}workers/?were=0").content.decode()
@@ -56,7 +58,7 @@ def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, 
     assert "The background worker is not running." in browser.get(f"{path}workers/?were=1").content.decode()
 
 
-def test_a_vote_counts_even_while_no_worker_is_alive(scenario: Scenario, pending_rollback: Rollback) -> None:
+def test_approval_is_recorded_without_live_worker(scenario: Scenario, pending_rollback: Rollback) -> None:
     scenario.approve(pending_rollback)
     assert pending_rollback.state == "queued"
 
@@ -66,16 +68,18 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     browser, path = sign_in(scenario.rae), f"/rollbacks/{pending_rollback.pk}/"
     assert 'form="ask-again"' in browser.get(path).content.decode()
     reminders_url = f"/approvals/{pending_rollback.approval_request_id}/reminders/"
+    # Approver slot 1 is the founder's.
     assert browser.post(reminders_url, {"seat": "1"})["Location"] == path
     event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.approval_request_id))
     assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
     reminders = Notification.objects.filter(
-        reason=f"asked-again:{event.pk}", text__contains="Founder: approve or reject by"
+        reason=f"asked-again:{event.pk}", text__contains="Waiting for Founder to approve or reject by"
     )
-    assert reminders.filter(person=None).count() == 1, "once in the channel, and once to each person alone"
+    assert reminders.filter(person=None).count() == 1, "one channel message, in addition to the direct messages"
     page = browser.get(path).content.decode()
     assert "· reminded <" in page
-    assert "Reminder for Founder is on its way: " in page
+    assert "Sending a reminder to Founder via " in page
+    # The limit applies to the whole request, not to each slot.
     assert browser.post(reminders_url, {"seat": "2"}).status_code == 429
     delivery.deliver_due()
     assert Event.objects.filter(kind="question.asked_again").count() == 1
@@ -107,14 +111,14 @@ def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     for expected_text in (
         "Roll back portal to v2.30.4",
-        "Only turn off 2 flags of the release",
+        "Only disable 2 feature flags from this release",
         "Roll back further, to v2.30.3",
         "Fix v2.31.0 and roll forward",
         "Do nothing",
-        "nobody can say",
         "not checked",
     ):
         assert expected_text in page
+    assert re.search(r">\s*unknown\s*<", page), "values that cannot be estimated are shown as unknown"
     finished_run = scenario.run(scenario.approve(rollback))
     assert "this plan" not in sign_in(scenario.ava).get(f"/rollbacks/{finished_run.pk}/").content.decode()
 
@@ -124,5 +128,5 @@ def test_step_losses_are_shown_at_point_of_no_return(scenario: Scenario) -> None
     plan: dict[str, Any] = json.loads(bytes(rollback.plan.canonical))
     assert plan["losses"] == plan["steps"][1]["losses"] == ["Share links made by v2.31.0 stop opening"]
     lines = {line["fact"]: line["text"] for line in list_exit_options(plan)}
-    assert lines["From step 2 on"].startswith("this cannot be undone: Share links made by v2.31.0 stop opening.")
+    assert lines["From step 2"].startswith("changes cannot be undone. Share links made by v2.31.0 stop opening.")
     assert "Before step 2" in lines

@@ -36,7 +36,9 @@ steps:
   - {name: Put the data back, use: database.restore, with: {point: "2026-03-01T02:15:00Z"}}
 """
 LOSS_MESSAGE = "Everything written to the database since 2026-03-01T02:15:00Z."
-UNINTERRUPTIBLE_MESSAGE = "It runs at Foreign and cannot be stopped; pausing or cancelling waits for its end."
+UNINTERRUPTIBLE_MESSAGE = (
+    "This step is running at Foreign and cannot be interrupted. A pause or cancellation takes effect after it finishes."
+)
 
 
 @pytest.fixture
@@ -89,6 +91,7 @@ def approve_with_losses(rollback: Rollback, person: Person) -> None:
 def test_plan_includes_loss_time_window_and_safety_copy(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     rollback = scenario.propose(RESTORE_PLAYBOOK)
     plan = load_plan(rollback)
+    # The stub vendor supplies the preview. Its clock stands at 03:00, 45 minutes after the restore point.
     assert plan["steps"][0]["airlock"] == {
         "": {
             "loses": LOSS_MESSAGE,
@@ -108,9 +111,9 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
         "Cannot be undone: step 1",
         LOSS_MESSAGE,
         "from 01 Mar 2026, 02:15:00 UTC to 01 Mar 2026, 03:00:00 UTC",
-        "45 min",
+        "45m at planning time",
         "before-restore",
-        "It runs at Foreign to its end and cannot be stopped.",
+        "This step cannot be interrupted once sent to Foreign.",
         "foreign.example/support",
         "type “portal”",
     ):
@@ -121,7 +124,7 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
     assert previews[0]["interruptible"] is False
 
 
-def test_preview_refusal_rejects_proposal(scenario: Scenario, vendor: FakeVendor) -> None:
+def test_preview_blocker_rejects_proposal(scenario: Scenario, vendor: FakeVendor) -> None:
     vendor.refusals = ["The wanted time is before the history that Foreign keeps."]
     with pytest.raises(InvalidInputError, match="Step 1: The wanted time is before the history") as exc_info:
         scenario.propose(RESTORE_PLAYBOOK)
@@ -132,10 +135,10 @@ def test_preview_refusal_rejects_proposal(scenario: Scenario, vendor: FakeVendor
 
 def test_unavailable_preview_rejects_proposal(scenario: Scenario, vendor: FakeVendor) -> None:
     vendor.broken = 503
-    with pytest.raises(InvalidInputError, match="It cannot be told what would be lost"):
+    with pytest.raises(InvalidInputError, match="data loss could not be determined"):
         scenario.propose(RESTORE_PLAYBOOK)
-    vendor.broken, vendor.until = 0, "no time at all"
-    with pytest.raises(InvalidInputError, match=r"that the portal cannot read \(ValueError\)"):
+    vendor.broken, vendor.until = 0, "not a timestamp"
+    with pytest.raises(InvalidInputError, match=r"Could not parse the response from Foreign \(ValueError\)"):
         scenario.propose(RESTORE_PLAYBOOK)
 
 
@@ -154,7 +157,8 @@ def test_approval_requires_accepted_losses_and_typed_name(scenario: Scenario, ve
 
 def test_production_restore_requires_restore_permission(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     with pytest.raises(
-        ApplicationError, match="Founder must approve this, but may not approve a restore in production"
+        ApplicationError,
+        match="Founder must approve this request but does not have permission to approve a restore in production",
     ):
         scenario.propose(RESTORE_PLAYBOOK.replace("[cto]", "[founder, cto]"))
     rollback = scenario.propose(RESTORE_PLAYBOOK.replace("all_of: [cto]", "any_of: [founder, cto], needed: 1"))
@@ -173,14 +177,14 @@ def test_approved_restore_is_sent_once_and_awaited(
     assert vendor.restores == ["2026-03-01T02:15:00Z"]
 
 
-def test_refusal_after_approval_stops_step_before_sending(
+def test_blocker_after_approval_stops_step_before_sending(
     scenario: Scenario, vendor: FakeVendor, approved_restore: Rollback
 ) -> None:
     vendor.refusals = ["Foreign restores another database just now."]
     rollback = scenario.run(approved_restore)
     assert rollback.state == "needs_operator"
     step = rollback.steps.get()
-    assert step.message == "Foreign restores another database just now. Nothing was sent."
+    assert step.message == "Foreign restores another database just now. No request was sent."
     assert vendor.restores == []
     assert not Attempt.objects.filter(rollback=rollback).exists(), "no intent was written"
     page = browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/steps/1/").content.decode()
@@ -189,6 +193,7 @@ def test_refusal_after_approval_stops_step_before_sending(
         api_client_for(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["steps"][0]["support"]
         == ForeignProvider.support
     )
+    # Once the blocker is gone, a retry succeeds.
     vendor.refusals = []
     requests.retry(rollback, 1, by=scenario.rae, reason="It is free again")
     assert scenario.run(rollback).state == "succeeded"
@@ -198,7 +203,7 @@ def test_refusal_after_approval_stops_step_before_sending(
 def test_unreadable_preview_after_approval_stops_step(
     scenario: Scenario, vendor: FakeVendor, approved_restore: Rollback
 ) -> None:
-    vendor.until = "no time at all"
+    vendor.until = "not a timestamp"
     assert scenario.run(approved_restore).state == "needs_operator"
     assert vendor.restores == []
 
@@ -236,7 +241,7 @@ def test_cancellation_waits_for_uninterruptible_step(
     scenario: Scenario, vendor: FakeVendor, running_restore: Rollback
 ) -> None:
     page = browser_for(scenario.rae).get(f"/rollbacks/{running_restore.pk}/").content.decode()
-    assert f"Nothing new is sent. Step 1: {UNINTERRUPTIBLE_MESSAGE} So it would stand:" in page
+    assert f"No new requests will be sent. Step 1: {UNINTERRUPTIBLE_MESSAGE} Result after cancelling:" in page
     lifecycle.cancel(running_restore, by=scenario.rae, reason="We changed our mind")
     event = Event.objects.filter(kind="rollback.cancellation_asked").latest("id")
     assert event.details["reason"] == f"We changed our mind. Step 1: {UNINTERRUPTIBLE_MESSAGE}"
@@ -247,7 +252,7 @@ def test_cancellation_waits_for_uninterruptible_step(
     running_restore = scenario.run(running_restore)
     assert running_restore.state == "cancelled"
     assert running_restore.steps.get().state == "succeeded"
-    assert "Done: step 1." in running_restore.reason
+    assert "Completed: step 1." in running_restore.reason
 
 
 def test_timed_out_restore_needs_operator_and_shows_vendor_support(
@@ -259,7 +264,7 @@ def test_timed_out_restore_needs_operator_and_shows_vendor_support(
     assert rollback.state == "needs_operator"
     assert "foreign.example/support" in browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
     choices = {choice.name: choice for choice in list_options(rollback, rollback.steps.get(), scenario.rae)}
-    assert "Foreign has accepted it, so nothing more is sent" in choices["retry"].text
+    assert "Foreign already accepted the request, so this only polls" in choices["retry"].text
     vendor.under_way = False
     requests.retry(rollback, 1, by=scenario.rae, reason="Foreign says that it is over")
     assert scenario.run(rollback).state == "succeeded"
@@ -270,7 +275,9 @@ def test_destructive_action_requires_typed_name(scenario: Scenario, vendor: Fake
     text = RESTORE_PLAYBOOK.replace('database.restore, with: {point: "2026-03-01T02:15:00Z"}', "cache.flush")
     rollback = scenario.propose(text)
     assert rollback.approval_request.confirm == "portal"
-    assert [loss.startswith("All ") for loss in rollback.approval_request.losses] == [True], "the airlock's own count"
+    assert [loss.startswith("All ") for loss in rollback.approval_request.losses] == [True], (
+        "the data loss text comes from the provider's preview"
+    )
 
 
 DESTRUCTIVE_ACTIONS = [
@@ -284,7 +291,7 @@ DESTRUCTIVE_ACTIONS = [
 @pytest.mark.parametrize(("provider", "action"), DESTRUCTIVE_ACTIONS, ids=lambda param: param.name)
 def test_every_destructive_action_has_a_loss_preview(provider: Any, action: Any) -> None:
     has_preview = type(provider).airlock is not Provider.airlock
-    assert has_preview, f"{provider.name}: {action.name} passes no airlock"
+    assert has_preview, f"{provider.name}: {action.name} has no data loss preview"
     assert action.lost or has_preview
     assert provider.support, f"{provider.name} names no vendor contact"
     for role in provider.roles:

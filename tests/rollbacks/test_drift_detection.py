@@ -37,7 +37,9 @@ def test_unchanged_state_reports_no_drift(scenario: Any) -> None:
     assert list_drift_messages(rollback) == []
     provider_requests = scenario.outside.control("requests")
     assert check_finished_runs() == 0
-    assert scenario.outside.control("requests") == provider_requests, "A second worker asked at once again."
+    assert scenario.outside.control("requests") == provider_requests, (
+        "an immediate second check must not query the providers"
+    )
 
 
 def test_temporary_toggle_is_not_drift(scenario: Any) -> None:
@@ -53,7 +55,7 @@ def test_external_change_is_reported_once(scenario: Any) -> None:
     assert check_finished_runs() == 1
     assert check_finished_runs() == 0
     assert len(list_drift_messages(rollback)) == 1
-    assert "what step 1 changed" in list_drift_messages(rollback)[0]
+    assert "Drift detected for step 1" in list_drift_messages(rollback)[0]
 
 
 def test_change_by_later_run_is_not_drift(scenario: Any) -> None:

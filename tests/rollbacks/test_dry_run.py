@@ -21,49 +21,53 @@ DRAFT_PLAYBOOK = PLAYBOOK.replace(
 
 def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     finished_run = scenario.run(scenario.approve(scenario.propose()))
-    hanna = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
-    draft = lifecycle.create_draft(scenario.organisation, by=hanna, content=DRAFT_PLAYBOOK)
+    author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=DRAFT_PLAYBOOK)
     initial_counts = (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
-    trial = dry_run.simulate(draft, scenario.incident, by=hanna)
-    assert trial.error == ""
-    assert [row["name"] for row in trial.rows] == [step.name for step in finished_run.steps.all()]
-    assert trial.plan["left_out"][0]["name"] == "Look at the data"
-    assert trial.approvers == "Founder must approve"
-    assert (trial.actual_run, trial.previous, trial.target) == (
+    result = dry_run.simulate(draft, scenario.incident, by=author)
+    assert result.error == ""
+    assert [row["name"] for row in result.rows] == [step.name for step in finished_run.steps.all()]
+    assert result.plan["left_out"][0]["name"] == "Look at the data"
+    assert result.approvers == "Founder must approve"
+    assert (result.actual_run, result.previous, result.target) == (
         finished_run,
         finished_run.previous,
         finished_run.target,
     )
-    assert trial.actual_duration == finished_run.finished_at - finished_run.approved_at
-    response = make_api_client(hanna).get(
+    assert result.actual_duration == finished_run.finished_at - finished_run.approved_at
+    # The API and the page show the same dry run.
+    response = make_api_client(author).get(
         f"/api/v1/playbooks/{draft.playbook.slug}/revisions/{draft.number}/trial?incident={scenario.incident.pk}"
     )
     assert response.json()["who_must_agree"] == "Founder must approve"
-    page = compact_html(sign_in(hanna).get(f"/rollbacks/trials/{draft.playbook.slug}/?incident={scenario.incident.pk}"))
-    assert "What the commander would see" in page
+    page = compact_html(
+        sign_in(author).get(f"/rollbacks/trials/{draft.playbook.slug}/?incident={scenario.incident.pk}")
+    )
+    assert "Plan preview" in page
     assert f"{finished_run.reference}</dt><dd> Took " in page
-    assert "Now: " in page
+    assert "Current state: " in page
     steps = {step["name"]: step for step in response.json()["steps"]}
-    assert steps["Put the previous version back"]["would"].startswith("Nothing would be sent")
+    # The real run has already restored the target, so the hosting step has nothing to change.
+    assert steps["Put the previous version back"]["would"].startswith("No request would be sent")
     assert steps["The portal answers"] == {
         "position": 4,
         "name": "The portal answers",
-        "would": "It would pass as things stand.",
+        "would": "This check would pass now.",
         "now": [{"state": "passed", "text": steps["The portal answers"]["now"][0]["text"]}],
     }
-    assert steps["Tell the team"]["would"] == "Slack would be sent the message above."
+    assert steps["Tell the team"]["would"] == "The message above would be sent to Slack."
     assert initial_counts == (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
 
 
 def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:
-    hanna = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
+    author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = PLAYBOOK.replace('cache.delete_prefix, with: {prefix: "share:"}', "database.restore, with: {}")
-    draft = lifecycle.create_draft(scenario.organisation, by=hanna, content=text)
-    assert "needs a database connection" in dry_run.simulate(draft, scenario.incident, by=hanna).error
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
+    assert "requires a database connection" in dry_run.simulate(draft, scenario.incident, by=author).error
 
 
 def test_dry_run_reports_invalid_input_default(scenario: Any) -> None:
-    hanna = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
+    author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = f"{PLAYBOOK}inputs: {{share: {{title: Share, kind: number, default: about 5}}}}\n"
-    draft = lifecycle.create_draft(scenario.organisation, by=hanna, content=text)
-    assert "must be a number" in dry_run.simulate(draft, scenario.incident, by=hanna).error
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
+    assert "Enter a number" in dry_run.simulate(draft, scenario.incident, by=author).error

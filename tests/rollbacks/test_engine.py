@@ -38,7 +38,7 @@ def test_approved_rollback_applies_and_verifies_each_change_once(scenario: Any) 
 
 
 def test_unstorable_value_needs_operator_instead_of_retrying(scenario: Any) -> None:
-    flag = "a-name-that-never-ends-" * 10
+    flag = "a-name-that-never-ends-" * 10  # too long for the column that stores an attempt's part
     account = scenario.outside.run_action(
         "launchdarkly", "join", organisation="verbose", versions=["v1"], flags={flag: True}
     )
@@ -52,5 +52,5 @@ def test_unstorable_value_needs_operator_instead_of_retrying(scenario: Any) -> N
     scenario.environment.connections.filter(role="flags").update(connection=connection)
     rollback = scenario.run(scenario.approve(scenario.propose(SINGLE_FLAG_PLAYBOOK % flag)), seconds=20)
     assert rollback.state == "needs_operator"
-    assert "The portal could not continue" in rollback.reason
+    assert "The run stopped because of an internal error" in rollback.reason
     assert scenario.outside.run_action("launchdarkly", "look", organisation="verbose") == {flag: True}

@@ -12,7 +12,7 @@ from apps.checks.probe import probe_environment
 from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import ONLY_HOSTING
 
-ERROR_LIMIT_STEP = "No more than 1 % of requests fail"
+ERROR_LIMIT_STEP = "Error rate is at most 1%"
 
 
 @pytest.fixture
@@ -29,10 +29,11 @@ def list_step_states(run: Rollback) -> list[tuple[str, str]]:
 
 
 def test_run_fails_when_error_rate_exceeds_limit(probed_scenario: Any) -> None:
+    # ONLY_HOSTING leaves the release's flags on, so the share pages keep failing.
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose(ONLY_HOSTING)), seconds=400)
     assert run.state == "failed"
     assert list_step_states(run) == [("Put the previous version back", "succeeded"), (ERROR_LIMIT_STEP, "failed")]
-    assert "% (limit 1 %)" in run.reason
+    assert "% (threshold 1%)" in run.reason
 
 
 def test_errors_predating_release_do_not_fail_rollback(probed_scenario: Any) -> None:
@@ -41,7 +42,9 @@ def test_errors_predating_release_do_not_fail_rollback(probed_scenario: Any) -> 
     ProbeRound.objects.create(**scope, at=before_release, requests=40, failures=40)
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose(ONLY_HOSTING)), seconds=400)
     assert run.state == "succeeded", run.reason
-    expected_message = "Before v2.31.0 went live 100 % failed as well, so these errors have another cause"
+    expected_message = (
+        "The error rate was already 100% before v2.31.0 went live, so these errors have a different cause"
+    )
     assert expected_message in run.steps.get(name=ERROR_LIMIT_STEP).message
 
 
@@ -49,9 +52,9 @@ def test_healthy_release_passes_error_limit_and_is_monitored(probed_scenario: An
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
     assert run.state == "succeeded", run.reason
     assert [name for name, _ in list_step_states(run)][-2:] == ["The portal answers", "Tell the team"], (
-        "Each step keeps its number"
+        "the threshold is added to the existing check instead of inserting a step"
     )
-    assert "0 of 20 requests failed, 0 % (limit 1 %)" in run.steps.get(name="The portal answers").message
+    assert "0 of 20 requests failed: 0% (threshold 1%)" in run.steps.get(name="The portal answers").message
     assert [check["name"] for check in run.stages.get().checks] == [ERROR_LIMIT_STEP]
 
 

@@ -90,6 +90,7 @@ def state_of(rollback: Rollback) -> str:
 
 
 def switch_to(server: ExternalPostgres, cluster: Path) -> None:
+    """Stop the running cluster and, after a brief outage, start `cluster` in its place."""
     connection.close()
     server.stop()
     time.sleep(OUTAGE_SECONDS)
@@ -119,7 +120,7 @@ def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgre
         ("anchors", "celery", True),
     ],
 )
-def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
+def test_cancelled_rollback_does_not_run_after_failover_to_older_copy(
     server: ExternalPostgres,
     cluster: Path,
     scenario: Scenario,
@@ -128,9 +129,11 @@ def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
     difference: str,
     trigger: str,
 ) -> None:
+    """`difference` is the only evidence of the failover. `trigger` is what makes the worker pick up the run."""
     restore_guard.halt_if_restored()
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     connection.close()
+    # Copy the database while the rollback is still approved.
     if difference == "system_id":
         dump, login = server.folder / "portal.sql", (f"--host={server.sockets}", "--username=postgres", "portal")
         server.run(server.bin / "pg_dump", f"--file={dump}", *login)
@@ -140,6 +143,7 @@ def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
         older_copy = server.copy_cluster(cluster)
     if difference == "timeline":
         (older_copy / "recovery.signal").touch()  # recovery ends on a new timeline, as a promotion does
+    # Cancel the rollback on the original cluster.
     server.start(cluster)
     lifecycle.cancel(rollback, by=scenario.rae, reason="No longer needed")
     assert scenario.run(rollback).state == "cancelled"
@@ -148,25 +152,26 @@ def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
     if trigger == "celery":
         settings.ENGINE_POLL_SECONDS = 3600  # the task must be safe without help from the poll
 
+    # Fail over to the copy, which has no record of the cancellation.
     with running_poll(monkeypatch):
         switch_to(server, older_copy)
         if trigger == "celery":
             tasks.advance_rollback(str(rollback.pk))
-        # Read beside Django, so that only the worker's own connections can trigger the freeze.
-        claimed = (
+        # Query with psql instead of Django, so that only the worker's own connections can trigger the freeze.
+        fence_query = (
             "psql",
             f"--host={server.sockets}",
             "-AtUpostgres",
             "-cSELECT fence FROM rollbacks_rollback",
             "portal",
         )
-        eventually(lambda: int(server.run(*claimed)) > 0, description="the worker's claim")
+        eventually(lambda: int(server.run(*fence_query)) > 0, description="the worker's claim")
 
     assert Freeze.objects.active().count() == 1
     assert not Attempt.objects.exists()
 
 
-def test_restart_of_the_same_cluster_freezes_nothing(
+def test_restart_of_same_cluster_does_not_freeze_rollbacks(
     server: ExternalPostgres, cluster: Path, scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert writer.write_due_anchors()

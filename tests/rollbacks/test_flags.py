@@ -66,7 +66,7 @@ def test_flags_only_run_keeps_live_release(scenario: Scenario) -> None:
     assert rollback.state == "succeeded"
     scenario.environment.refresh_from_db()
     assert scenario.environment.live == live_before
-    assert not scenario.environment.pins.filter(lifted_at=None).exists(), "new releases still go live"
+    assert not scenario.environment.pins.filter(lifted_at=None).exists(), "releases must not be blocked"
 
 
 def get_run_page(stage: Scenario, rollback: Any) -> str:
@@ -80,13 +80,13 @@ def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) ->
     page_before = get_run_page(scenario, rollback)
     assert "v2.31.0 stays live." in page_before
     assert "Stays live" in page_before
-    assert "Approve switch-off of 2 flags" in page_before
+    assert "Approve turning off 2 flags" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
     finished_run = scenario.run(scenario.approve(rollback))
     page_after = get_run_page(scenario, finished_run)
-    assert "Turn off 2 flags of portal" in page_after
+    assert "Turn off 2 flags on portal" in page_after
     for page in (page_before, page_after):
-        for false_claim in ("back for everyone", "To, back to", "is back on", "production not changed"):
+        for false_claim in ("Restores v2.30.4", "To, back to", "is back on", "production not changed"):
             assert false_claim not in page
 
 
@@ -129,12 +129,12 @@ def test_provider_side_approval_is_explained_and_needs_operator(scenario: Scenar
     assert {effect["kind"] for effect in scenario.outside.effects("launchdarkly")} <= {"ask_approval"}
     page = get_run_page(scenario, run)
     for expected_text in (
-        "LaunchDarkly wants an approval for changes in production",
+        "LaunchDarkly requires approval for changes in production",
         "was not changed",
-        "adopt this step",
+        "mark this step as done",
     ):
         assert expected_text in page
-    assert "waits there for a review" in page
+    assert "is pending review in LaunchDarkly" in page
 
 
 def test_rejected_flag_does_not_hide_successful_change(scenario: Scenario) -> None:
@@ -148,7 +148,7 @@ def test_rejected_flag_does_not_hide_successful_change(scenario: Scenario) -> No
     ]
     page = get_run_page(scenario, run)
     assert f"LaunchDarkly turned {FLAGS[0]} off in production." in page
-    assert f"asked to turn {FLAGS[1]} off" in page
+    assert f"for the request to turn {FLAGS[1]} off" in page
     assert f"{FLAGS[1]} was not changed" in page
     assert 'data-effect="partial"' in page
     assert "nothing changed" not in page.lower()
@@ -161,6 +161,7 @@ def test_compensation_restores_only_changed_flags(scenario: Scenario) -> None:
     assert flag_changes[:2] == [(flag, False) for flag in FLAGS]
     assert sorted(flag_changes[2:]) == sorted((flag, True) for flag in FLAGS)
     flag_states = scenario.outside.run_action("launchdarkly", "look", organisation="motion-mavericks")
+    # milestone-drag was already off before the run, so it is not turned on.
     assert (flag_states["new-share-links"], flag_states["share-signing-v2"], flag_states["milestone-drag"]) == (
         True,
         True,
@@ -184,5 +185,5 @@ def test_custom_flags_are_turned_off_once_despite_response_faults(scenario: Scen
         {"kind": "flags", "set": {"splitViewLayout": False, "aiSummarization": False}}
     ]
     page = get_run_page(scenario, finished_run)
-    assert "/admin/feature-flags is as declared." in page
+    assert "/admin/feature-flags matches the expected state." in page
     assert "admin-simulated-motion-mavericks" not in page

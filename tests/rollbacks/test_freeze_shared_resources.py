@@ -17,7 +17,7 @@ from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.test_two_person_rule import create_twin_environment, propose_in
 
-FROZEN_MESSAGE = "acts on what portal production uses, and portal production is frozen."
+FROZEN_MESSAGE = "targets resources used by portal production, and portal production is frozen."
 
 
 def freeze_production(stage: Scenario, stops: str = "rollbacks") -> Freeze:
@@ -37,21 +37,23 @@ def is_blocked(run: Rollback) -> bool:
     return Event.objects.filter(subject_id=str(run.pk), kind="rollback.held_by_reach").exists()
 
 
-@pytest.mark.parametrize("timing", ["before the freeze", "after it", "connected after it"])
+@pytest.mark.parametrize("timing", ["created before freeze", "created after freeze", "connected after freeze"])
 def test_frozen_production_cannot_be_changed_through_another_environment(scenario: Scenario, timing: str) -> None:
+    # A second environment reaches production's hosting project through a separate connection.
     duplicate_connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
-    active_freeze = freeze_production(scenario) if timing == "after it" else None
+    active_freeze = freeze_production(scenario) if timing == "created after freeze" else None
     other_environment = create_twin_environment(scenario, duplicate_connection)
-    if timing == "connected after it":
+    if timing == "connected after freeze":
         services.change_environment(other_environment, by=SYSTEM, connections={"hosting": None})
     active_freeze = active_freeze or freeze_production(scenario)
     services.change_environment(other_environment, by=SYSTEM, connections={"hosting": duplicate_connection})
+    # The freeze blocks a run in that environment until it is lifted.
     rollback = scenario.run(scenario.approve(propose_in(scenario, other_environment, ONLY_HOSTING)), until=is_blocked)
     assert (rollback.state, rollback.attempts.count()) == ("running", 0)
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert f"Step 1 waits: “{duplicate_connection.name}” {FROZEN_MESSAGE}" in page
+    assert f"Step 1 is blocked: “{duplicate_connection.name}” {FROZEN_MESSAGE}" in page
     assert FROZEN_MESSAGE in sign_in(scenario.ava).get("/services/portal/").content.decode()
-    assert f"Continues at once: {rollback.reference}" in describe_lift_effects(active_freeze)
+    assert f"Resumes immediately: {rollback.reference}" in describe_lift_effects(active_freeze)
     lifting.lift(active_freeze, by=SYSTEM)
     assert scenario.run(rollback, until=lambda run: run.attempts.exists()).attempts.get().kind == "apply"
 
@@ -68,11 +70,12 @@ def test_staging_freeze_blocks_production_only_on_shared_resources(scenario: Sce
         stops="rollbacks",
         scope="environment",
         environment=other_environment,
-        reason="A client looks",
+        reason="Client demo",
     )
     switch = FreezeSwitch.objects.get(environment=scenario.environment)
     assert not switch.frozen
     assert str(shared_connection.pk) in switch.frozen_connections
+    # The playbook does not use the shared cache, so it can run.
     assert scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING))).state == "succeeded"
 
 

@@ -49,7 +49,7 @@ def frozen_rollback(scenario: Scenario) -> Rollback:
         stops="rollbacks",
         scope="environment",
         environment=scenario.environment,
-        reason="Legal looks first",
+        reason="Pending legal review",
     )
     loop.advance(rollback.pk)
     rollback.refresh_from_db()
@@ -66,35 +66,39 @@ def test_freezes_page_shows_author_and_blocked_runs(
         page = browser.get("/freezes/").content.decode()
     for expected_text in (
         "Rae",
-        "Legal looks first",
+        "Pending legal review",
         frozen_rollback.reference,
-        "It continues when this freeze is lifted.",
+        "Resumes when this freeze is lifted.",
     ):
         assert expected_text in page
+    # A request to lift the freeze tells the approver which runs will resume.
     approval_request = lifting.request_lift(Freeze.objects.get(), by=scenario.rae, reason="Legal agrees")
     facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
-    assert facts["When it is lifted"].startswith(f"Continues at once: {frozen_rollback.reference}")
+    assert facts["Effect of lifting"].startswith(f"Resumes immediately: {frozen_rollback.reference}")
     approval_requests = make_api_client(second_operator).get("/api/v1/approvals").json()["items"]
-    assert {"label": "Why it can be lifted", "text": "Legal agrees"} in approval_requests[0]["facts"]
-    assert f"When it is lifted, {frozen_rollback.reference}" in compact_html(sign_in(second_operator).get("/freezes/"))
+    assert {"label": "Reason for lifting", "text": "Legal agrees"} in approval_requests[0]["facts"]
+    assert f"When the freeze is lifted, {frozen_rollback.reference}" in compact_html(
+        sign_in(second_operator).get("/freezes/")
+    )
 
 
 def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_rollback: Rollback) -> None:
     worker.write_heartbeat()
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{frozen_rollback.pk}/"))
-    assert "It waits until rollbacks are allowed again." in page
-    assert "unknown while it waits" in page
-    assert "The next step begins." not in page
+    assert "The run is blocked until the rollback freeze is lifted." in page
+    assert "unknown while the run is waiting" in page
+    assert "Starting the next step." not in page
     assert next_step.get_forecast(scenario.incident).healthy_at is None
 
 
 def test_run_page_tracks_worker_availability(scenario: Scenario) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    # `were` is the worker count that the page last saw.
     browser, poll_url = sign_in(scenario.rae), f"{reverse('rollbacks:workers', args=[rollback.pk])}?were="
     assert "The background worker is not running. The run cannot continue." in compact_html(browser.get(f"{poll_url}1"))
     assert next_step.get_forecast(scenario.incident).healthy_at is None
     worker.write_heartbeat()
-    assert "The next step begins." in compact_html(browser.get(f"{poll_url}0"))
+    assert "Starting the next step." in compact_html(browser.get(f"{poll_url}0"))
     assert next_step.get_forecast(scenario.incident).healthy_at is not None
 
 
@@ -105,17 +109,17 @@ def test_run_blocked_by_another_freeze_does_not_resume(
     freezes.freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it")
     approval_request = lifting.request_lift(environment_freeze, by=scenario.rae, reason="Legal agrees")
     facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
-    assert "No run is waiting." in facts["When it is lifted"]
-    assert f"Does not continue: {frozen_rollback.reference}" in facts["When it is lifted"]
-    assert "Another freeze holds it too." in sign_in(scenario.rae).get("/freezes/").content.decode()
+    assert "No runs will resume automatically." in facts["Effect of lifting"]
+    assert f"Does not resume: {frozen_rollback.reference}" in facts["Effect of lifting"]
+    assert "Also blocked by another freeze." in sign_in(scenario.rae).get("/freezes/").content.decode()
 
 
 def test_run_page_names_blocking_freeze(scenario: Scenario, frozen_rollback: Rollback) -> None:
     page = run_page.render_fragments(str(frozen_rollback.pk), "inside")
     for expected_text in (
-        "Rollbacks are frozen here",
+        "Rollback freeze active",
         "Rae",
-        "Legal looks first",
+        "Pending legal review",
         "The run continues when the freeze is lifted",
     ):
         assert expected_text in page
@@ -163,17 +167,15 @@ def test_freeze_and_unfreeze_need_only_database_and_two_people(
 ) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     other_environment = EnvironmentFactory(service=ServiceFactory(organisation=scenario.organisation, slug="other"))
-    arguments, isolated = (
-        ["--user", scenario.rae.email, *scope_args, "--reason", "Look first"],
-        "--environment" in scope_args,
-    )
+    arguments = ["--user", scenario.rae.email, *scope_args, "--reason", "Under investigation"]
+    isolated = "--environment" in scope_args  # a subprocess is slow, so only one case uses it
     output = run_command("freeze", *arguments, isolated=isolated)
-    assert f"It holds {rollback.reference}" in output
+    assert f"Blocked: {rollback.reference}" in output
     assert FreezeSwitch.objects.get(environment=scenario.environment).frozen
     assert FreezeSwitch.objects.get(environment=other_environment).frozen is ("--service" not in scope_args)
     loop.advance(rollback.pk)
     assert rollback.attempts.count() == 0
     output = run_command("unfreeze", *arguments, "--second", second_operator.email, isolated=isolated)
-    assert f"Continues at once: {rollback.reference}" in output
+    assert f"Resumes immediately: {rollback.reference}" in output
     assert not FreezeSwitch.objects.filter(frozen=True).exists()
     assert scenario.run(rollback).state == "succeeded"

@@ -88,20 +88,21 @@ def start_step_and_write_intent(rollback: Rollback, fence: int) -> Any:
         ).pk
 
 
-@pytest.mark.parametrize("rival", ["withdrawal", "end of the time", "cancellation", "rejection"])
+@pytest.mark.parametrize("rival", ["withdrawal", "expiry", "cancellation", "rejection"])
 def test_step_approval_racing_with_closure_has_one_outcome(
     scenario: Scenario, tess: Person, rob: Person, racer_pool: RacePool, rival: str
 ) -> None:
+    """The final approval races with `rival`. Either both approvals are consumed, or neither is."""
     rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
     approval_request = get_step_approval_request(rollback)
     vote(approval_request, tess)
     second_approver = PersonFactory(organisation=scenario.organisation, name="Rita", roles=["reliability-partner"])
     first_vote = Vote.objects.get(approval_request=approval_request, person=tess)
-    if rival == "end of the time":
+    if rival == "expiry":
         expire_now(approval_request)
     competing_actions = {
         "withdrawal": partial(withdraw_vote, first_vote, by=tess),
-        "end of the time": process_deadlines,
+        "expiry": process_deadlines,
         "cancellation": partial(lifecycle.cancel, rollback, by=scenario.rae, reason="The fix is out"),
         "rejection": partial(vote, approval_request, second_approver, "reject"),
     }
@@ -116,7 +117,7 @@ def test_step_approval_racing_with_closure_has_one_outcome(
     else:
         assert approval_request.state != "granted"
         assert not approve_votes.filter(consumed_at__isnull=False).exists()
-    if rival == "end of the time":
+    if rival == "expiry":
         assert step.agreement == "refused"
 
 
@@ -137,6 +138,7 @@ def test_no_concurrent_intent_commits_before_step_approval(
             granted_event = Event.objects.get(kind="question.granted", subject_id=str(approval_request.pk))
             assert (granted_event.seq or 0) < (Event.objects.get(pk=event_ids[0]).seq or 0)
         else:
+            # Rejected by a trigger: wrong step state, or an absent or incomplete approval.
             assert {outcome.error_code for outcome in intents} <= {"RG003", "RG009", "RG018"}
         _force_cancel(scenario, rollback)
 
@@ -157,7 +159,7 @@ def test_concurrent_workers_create_one_approval_request(scenario: Scenario, tess
 
     racer_pool.run_simultaneously(*[request_approval] * RACER_COUNT)
     assert ApprovalRequest.objects.filter(kind="rollback.step", state="open").count() == 1
-    assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 2
+    assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 2  # including the rejected one
 
 
 def _force_cancel(stage: Scenario, rollback: Rollback) -> None:

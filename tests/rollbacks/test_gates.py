@@ -73,7 +73,7 @@ def is_awaiting_step_approval(rollback: Rollback) -> bool:
 def run_to_gate(stage: Scenario, text: str = GATED_PLAYBOOK) -> Rollback:
     """Return a run that is waiting for approval of its second step."""
     if not Person.objects.filter(organisation=stage.organisation, roles__slug="technical-lead").exists():
-        PersonFactory(organisation=stage.organisation, name="Asked at the gate", roles=["technical-lead"])
+        PersonFactory(organisation=stage.organisation, name="Step approver", roles=["technical-lead"])
     return stage.run(stage.approve(stage.propose(text)), until=is_awaiting_step_approval)
 
 
@@ -142,7 +142,7 @@ def test_gate_sends_nothing_and_needs_all_approvers(scenario: Scenario, tess: Pe
     vote(approval_request, rob)
     rollback = scenario.run(rollback)
     gate = rollback.steps.get(position=2)
-    assert (rollback.state, gate.state, gate.message) == ("succeeded", "succeeded", "Tess and Rob approved.")
+    assert (rollback.state, gate.state, gate.message) == ("succeeded", "succeeded", "Approved by Tess and Rob.")
     assert count_attempts(rollback) == 0
 
 
@@ -156,11 +156,12 @@ def test_requester_and_stakeholder_cannot_approve_step(scenario: Scenario) -> No
 
 def test_rejected_step_needs_operator(scenario: Scenario, tess: Person) -> None:
     rollback = run_to_gate(scenario)
+    # The braces check that the note is not treated as a format string.
     vote(get_step_approval_request(rollback), tess, "reject", note="Not {yet}")
     rollback.refresh_from_db()
     assert (rollback.state, rollback.reason) == (
         "needs_operator",
-        "Step 2 was not approved. Tess says no: “Not {yet}”.",
+        "Step 2 was not approved. Rejected by Tess: “Not {yet}”.",
     )
     loop.advance(rollback.pk)
     assert count_attempts(rollback) == 0
@@ -173,7 +174,7 @@ def test_expired_step_approval_needs_operator(scenario: Scenario) -> None:
     process_deadlines()
     rollback.refresh_from_db()
     assert rollback.state == "needs_operator"
-    assert "Nobody decided in time." in rollback.reason
+    assert "The approval request expired." in rollback.reason
     assert count_attempts(rollback) == 0
 
 
@@ -190,7 +191,7 @@ def test_retry_creates_new_approval_request(scenario: Scenario, tess: Person) ->
     rollback = run_to_gate(scenario)
     first_request = get_step_approval_request(rollback)
     vote(first_request, tess, "reject")
-    requests.retry(rollback, 2, by=scenario.rae, reason="The cache was looked at")
+    requests.retry(rollback, 2, by=scenario.rae, reason="The cache was reviewed")
     rollback = scenario.run(rollback, until=is_awaiting_step_approval)
     second_request = get_step_approval_request(rollback)
     assert second_request.pk != first_request.pk
@@ -217,7 +218,7 @@ def test_gate_cannot_be_skipped(scenario: Scenario, tess: Person) -> None:
         requests.request_skip(rollback, 2, by=scenario.rae, reason="In a hurry")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(state="skipped")
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
 def test_cancellation_voids_step_approval_request(scenario: Scenario, tess: Person) -> None:
@@ -238,7 +239,7 @@ def test_step_approved_during_pause_starts_on_resume(scenario: Scenario, tess: P
     vote(get_step_approval_request(rollback), tess)
     assert not loop.advance(rollback.pk) or Rollback.objects.get(pk=rollback.pk).state == "paused"
     assert count_attempts(rollback) == 0
-    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    lifecycle.resume(rollback, by=scenario.rae, reason="Continue")
     assert scenario.run(rollback).state == "succeeded"
 
 
@@ -247,7 +248,7 @@ def test_step_rejected_during_pause_needs_operator_on_resume(scenario: Scenario,
     lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
     scenario.run(rollback)
     vote(get_step_approval_request(rollback), tess, "reject")
-    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    lifecycle.resume(rollback, by=scenario.rae, reason="Continue")
     assert scenario.run(rollback).state == "needs_operator"
 
 
@@ -259,12 +260,12 @@ def test_externally_voided_approval_request_needs_operator(scenario: Scenario) -
     rollback.refresh_from_db()
     assert (rollback.state, rollback.reason) == (
         "needs_operator",
-        "Step 2 was not approved. The request was withdrawn.",
+        "Step 2 was not approved. The approval request was withdrawn.",
     )
 
 
 def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, tess: Person) -> None:
-    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are made anew]")
+    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are regenerated]")
     Rule.objects.create(
         organisation=scenario.organisation,
         name="Deleting needs a lead",
@@ -278,7 +279,7 @@ def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, te
 
 
 def test_catch_all_rule_adds_no_step_approval(scenario: Scenario) -> None:
-    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are made anew]")
+    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are regenerated]")
     Rule.objects.create(
         organisation=scenario.organisation, name="Always", kinds=[], required_approvers={"all_of": ["founder"]}
     )
@@ -324,7 +325,7 @@ def test_database_rejects_intent_for_unapproved_step(scenario: Scenario) -> None
     force_step_running(rollback)
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(rollback)
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
 FORGED_APPROVAL_SQL: dict[str, str] = {
@@ -333,9 +334,9 @@ FORGED_APPROVAL_SQL: dict[str, str] = {
     "WHERE id = %(question)s",
     "of another kind": "UPDATE approvals_question SET state = 'granted', kind = 'rollback.skip' "
     "WHERE id = %(question)s",
-    "about the run instead": "UPDATE rollbacks_step SET question_id = (SELECT question_id FROM rollbacks_rollback r "
+    "for the whole run": "UPDATE rollbacks_step SET question_id = (SELECT question_id FROM rollbacks_rollback r "
     "WHERE r.id = rollback_id) WHERE id = %(step)s",
-    "by a milder rule": "UPDATE approvals_question SET state = 'granted', rule = '{\"all_of\": []}' "
+    "under a weaker rule": "UPDATE approvals_question SET state = 'granted', rule = '{\"all_of\": []}' "
     "WHERE id = %(question)s",
 }
 
@@ -349,7 +350,7 @@ def test_forged_approval_does_not_allow_intent(scenario: Scenario, forgery: str)
         cursor.execute(FORGED_APPROVAL_SQL[forgery], {"question": step.approval_request_id, "step": step.pk})
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(rollback)
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
 @pytest.mark.parametrize("state", ["running", "succeeded", "failed", "verifying"])
@@ -357,11 +358,12 @@ def test_database_rejects_state_change_of_unapproved_step(scenario: Scenario, st
     rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(state=state)
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
 @pytest.mark.parametrize(("agreement", "sqlstate"), [("", "RG011"), ("granted", "RG009")])
 def test_database_rejects_clearing_or_granting_step_approval(scenario: Scenario, agreement: str, sqlstate: str) -> None:
+    """The requirement cannot be cleared (RG011, immutable) or granted without approvals (RG009)."""
     rollback = run_to_gate(scenario)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(agreement=agreement)

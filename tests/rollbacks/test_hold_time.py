@@ -72,9 +72,10 @@ def test_only_consecutive_passing_observations_count(observations: Any, held_min
 
 
 def test_gives_up_when_too_little_time_remains_to_restart() -> None:
-    time_limit = timedelta(minutes=10) + HOLD_DURATION
+    time_limit = timedelta(minutes=10) + HOLD_DURATION  # the last possible restart is at minute 10
     assert not replay_observations(*poll_every_half_minute(9), (9.5, False)).will_time_out(START, time_limit)
     assert replay_observations(*poll_every_half_minute(12), (12.5, False)).will_time_out(START, time_limit)
+    # Time without polls, such as a pause, does not count towards the limit.
     paused_progress = replay_observations(*poll_every_half_minute(5), (60, True), (60.5, False))
     assert not paused_progress.will_time_out(START, time_limit)
 
@@ -105,8 +106,9 @@ def test_run_releases_lease_until_hold_time_is_reached(scenario: Scenario) -> No
     assert rollback.wake_at
     assert rollback.wake_at > database_now() + timedelta(seconds=20)
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert "Holds since" in page
-    assert "of 15 min" in page
+    assert "Passing since" in page
+    assert "of 15m" in page
+    # The check must pass for 15 minutes: 9 are not enough, and 6 more complete it.
     backdate_hold(rollback, 9)
     loop.advance(rollback.pk)
     assert rollback.steps.get(position=1).state == "running"
@@ -121,7 +123,7 @@ def test_interruption_resets_hold_time_and_is_logged(scenario: Scenario) -> None
     deploy_externally(scenario, "v2.31.0")
     loop.advance(rollback.pk)
     event = Event.objects.get(kind="rollback.holding_interrupted")
-    assert event.details["held"] == "5 min"
+    assert event.details["held"] == "5m"
     step = rollback.steps.get(position=1)
     assert (step.state, step.hold_progress["since"]) == ("running", None)
 
@@ -144,6 +146,6 @@ def test_holding_run_can_be_paused_and_cancelled(scenario: Scenario) -> None:
     rollback = start_holding_run(scenario)
     lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
     assert scenario.run(rollback).state == "paused"
-    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    lifecycle.resume(rollback, by=scenario.rae, reason="Continue")
     lifecycle.cancel(rollback, by=scenario.rae, reason="Enough")
     assert scenario.run(rollback).state == "cancelled"

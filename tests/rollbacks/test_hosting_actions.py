@@ -54,27 +54,27 @@ def get_signing_key(outside: Any) -> str:
 
 def test_blue_green_succeeds_when_public_url_serves_target(scenario: Any) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(BLUE_GREEN_PLAYBOOK)))
-    assert rollback.state == "succeeded", rollback.state_reason
+    assert rollback.state == "succeeded", rollback.reason
     step = rollback.steps.get(position=1)
-    assert any("answers" in line["text"] and scenario.good.reference in line["text"] for line in step.proof)
+    assert any("is serving" in line["text"] and scenario.good.reference in line["text"] for line in step.proof)
     assert [effect["kind"] for effect in scenario.outside.effects("vercel")] == ["alias"]
 
 
 def test_variable_is_restored_under_maintenance_mode(scenario: Any) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
-    assert get_signing_key(scenario.outside) == "1"
+    assert get_signing_key(scenario.outside) == "1"  # the target's value; the bad release set it to "2"
     assert visit_site(scenario.outside, "/api/health").status == 200
     assert [step.state for step in rollback.steps.order_by("position")] == ["succeeded"] * 6
 
 
-def test_maintenance_is_lifted_when_a_later_step_fails(scenario: Any) -> None:
+def test_maintenance_mode_is_disabled_when_later_step_fails(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK))
     scenario.outside.inject_fault(kind="status", slug="vercel", path="/env/", status=422, times=9)
     assert scenario.run(rollback).state == "failed"
     assert rollback.steps.get(position=1).compensated
     assert visit_site(scenario.outside, "/share/errors").status == 200
-    assert get_signing_key(scenario.outside) == "2"
+    assert get_signing_key(scenario.outside) == "2"  # still the bad release's value
 
 
 def test_rollback_is_sent_to_end_rolling_release(scenario: Any) -> None:
@@ -91,7 +91,7 @@ def test_rollback_is_sent_to_end_rolling_release(scenario: Any) -> None:
     assert payload == {"rollingRelease": None}
 
 
-def test_a_rolling_release_without_traffic_is_rolled_back_to_the_serving_release(scenario: Any) -> None:
+def test_rolling_release_without_traffic_is_rolled_back_to_serving_release(scenario: Any) -> None:
     deploy_externally(scenario, scenario.good.version)
     scenario.outside.update_settings("vercel", rolling_release={"deployment": scenario.bad.reference, "percent": 0})
     scenario.incident.environment = host_polling.poll_now(scenario.environment)
@@ -129,5 +129,7 @@ def test_rolling_release_named_in_plan_is_stopped(scenario: Any) -> None:
     rollback = scenario.approve(
         scenario.propose(PLAYBOOK_HEADER + "  - {name: Stop, use: hosting.stop_rolling_release}\n")
     )
-    assert scenario.bad.reference in bytes(rollback.plan.canonical).decode(), "which people have approved"
+    assert scenario.bad.reference in bytes(rollback.plan.canonical).decode(), (
+        "the approved plan names the rolling release"
+    )
     assert scenario.run(rollback).state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]

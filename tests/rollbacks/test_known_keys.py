@@ -26,7 +26,7 @@ def first_machine(settings: Any) -> None:
 
 
 def test_machine_with_same_keys_joins_and_gets_instance_name(settings: Any) -> None:
-    settings.INSTANCE = "of its own"
+    settings.INSTANCE = "another-instance"
     assert known_keys.register_keys() == "harbour"
 
 
@@ -34,20 +34,22 @@ def test_machine_with_same_keys_joins_and_gets_instance_name(settings: Any) -> N
     ("name", "value", "consequence"),
     [
         ("SECRET_KEY", "second" * 9, "signed out"),
-        ("ENCRYPTION_KEYS", [FOREIGN_KEY], "could not be opened"),
-        ("ENCRYPTION_KEYS", [], "could not be opened"),
+        ("ENCRYPTION_KEYS", [FOREIGN_KEY], "could not be decrypted"),
+        ("ENCRYPTION_KEYS", [], "could not be decrypted"),
     ],
 )
 def test_key_mismatch_names_setting_and_consequence(settings: Any, name: str, value: Any, consequence: str) -> None:
     setattr(settings, name, value)
-    with pytest.raises(KeyMismatchError, match=f"with another {name}: .*{consequence}.* copy `keys`") as exc_info:
+    with pytest.raises(
+        KeyMismatchError, match=f"different values for {name}, so .*{consequence}.* Copy `keys`"
+    ) as exc_info:
         known_keys.register_keys()
     assert OLD_KEY not in str(exc_info.value)
 
 
 def test_instance_name_mismatch_reports_expected_name(settings: Any) -> None:
     settings.INSTANCE = "portal"
-    with pytest.raises(KeyMismatchError, match="Start with PORTAL_INSTANCE=harbour"):
+    with pytest.raises(KeyMismatchError, match="Set PORTAL_INSTANCE=harbour"):
         known_keys.register_keys(check_instance=True)
 
 
@@ -91,4 +93,4 @@ def test_doctor_reports_worker_with_different_base_url(monkeypatch: pytest.Monke
     shared_settings.get_fingerprints.cache_clear()
     [finding] = doctor._check_worker_settings()
     shared_settings.get_fingerprints.cache_clear()
-    assert f"The worker on {socket.gethostname()} has another BASE_URL than this machine" in finding.text
+    assert f"Settings on worker {socket.gethostname()} differ from this machine: BASE_URL" in finding.text

@@ -39,6 +39,7 @@ def child_process() -> Iterator[subprocess.Popen[bytes]]:
 
 
 def get_lease_owner(process: subprocess.Popen[bytes]) -> str:
+    """Return the lease owner ID that `process` would have: host|boot|namespace|pid|start time."""
     host_parts = leases.get_owner_id().split("|")[:3]
     return "|".join((*host_parts, str(process.pid), leases.get_process_start_time(process.pid)))
 
@@ -95,7 +96,7 @@ def test_zombie_process_counts_as_dead(child_process: Any) -> None:
     assert leases.is_confirmed_dead(owner)
 
 
-@pytest.mark.parametrize("is_dead", [False, True], ids=["may still send", "proved dead"])
+@pytest.mark.parametrize("is_dead", [False, True], ids=["may be alive", "confirmed dead"])
 def test_in_flight_attempt_is_reconciled_only_after_worker_cannot_send(
     scenario: Any, child_process: Any, is_dead: bool
 ) -> None:
@@ -112,6 +113,7 @@ def test_in_flight_attempt_is_reconciled_only_after_worker_cannot_send(
     assert loop.advance(leased_run.rollback.pk)
     attempt = Attempt.objects.get(rollback=leased_run.rollback)
     assert attempt.state == "ambiguous"
+    # A dead worker can no longer send. One that may be alive can send until the attempt's deadline.
     quiet_since = attempt.evidence["quiet_since"]
     assert (
         (quiet_since < attempt.send_before.isoformat()) if is_dead else (quiet_since == attempt.send_before.isoformat())
@@ -140,7 +142,7 @@ def test_code_without_schema_epoch_cannot_acquire_lease(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(fence=1, lease_owner="old")
-    assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG014"
+    assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG014"  # schema epoch mismatch
 
 
 def test_leased_run_reloads_steps_after_external_change(scenario: Any) -> None:
@@ -151,13 +153,13 @@ def test_leased_run_reloads_steps_after_external_change(scenario: Any) -> None:
     assert leased_run.steps is cached_steps
     with transaction.atomic():
         step = leased_run.rollback.steps.get(position=1)
-        step.message = "Somebody wrote this"
+        step.message = "Changed externally"
         step.save(update_fields=["message"])
     leased_run.refresh()
-    assert leased_run.steps[1].message == "Somebody wrote this"
+    assert leased_run.steps[1].message == "Changed externally"
 
 
-def test_a_step_that_is_not_running_is_never_sent(scenario: Any) -> None:
+def test_step_that_is_not_running_is_never_sent(scenario: Any) -> None:
     leased_run = start_leased_run(scenario)
     with leased_run.fenced():
         leased_run.steps[1].state = "unknown"
@@ -198,7 +200,7 @@ def test_run_is_due_immediately_after_worker_dies(scenario: Any, child_process: 
     assert rollback.pk in worker.list_due_run_ids()
 
 
-def test_a_run_that_is_cancelled_just_before_it_begins_ends_cancelled(scenario: Any) -> None:
+def test_run_cancelled_just_before_start_ends_cancelled(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     lease = leases.acquire(rollback.pk)
     assert lease
@@ -209,7 +211,7 @@ def test_a_run_that_is_cancelled_just_before_it_begins_ends_cancelled(scenario: 
     assert leased_run.rollback.state == "cancelling"
     leases.release(lease, 0)
     rollback = scenario.run(rollback)
-    assert (rollback.state, rollback.reason) == ("cancelled", "The fix is out. Done: nothing. Not done: step 1.")
+    assert (rollback.state, rollback.reason) == ("cancelled", "The fix is out. Completed: none. Not completed: step 1.")
 
 
 def test_outcome_is_written_to_reloaded_attempt_row(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -232,7 +234,7 @@ def test_run_stuck_during_cancellation_can_be_cancelled_again(scenario: Any) -> 
     with transaction.atomic():
         locked_rollback = lifecycle.lock(rollback)
         mark_needs_operator(
-            locked_rollback, locked_rollback.steps.get(position=1), "The portal The portal could not continue."
+            locked_rollback, locked_rollback.steps.get(position=1), "The run stopped because of an internal error."
         )
     lifecycle.cancel(rollback, by=scenario.rae, reason="Once more")
     assert scenario.run(rollback).state == "cancelled"
@@ -250,21 +252,21 @@ def test_thread_exhaustion_reschedules_run_without_operator(scenario: Any, monke
         assert loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert (rollback.state, rollback.lease_owner) == ("queued", "")
-    assert rollback.wake_at is not None, "nobody else would ever wake it"
+    assert rollback.wake_at is not None, "the run must be rescheduled"
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=Now())
     assert scenario.run(rollback).state == "succeeded"
 
 
 def test_internal_error_before_start_is_retried(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def broken(*_: Any) -> None:
+    def raise_error(*_: Any) -> None:
         raise ZeroDivisionError
 
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     with monkeypatch.context() as patch:
-        patch.setattr(loop.step_start, "begin_run", broken)
+        patch.setattr(loop.step_start, "begin_run", raise_error)
         assert loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
-    assert rollback.wake_at is not None, "it rests only while a person is asked"
+    assert rollback.wake_at is not None, "the run must be rescheduled because no operator was called"
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=Now())
     assert scenario.run(rollback).state == "succeeded"

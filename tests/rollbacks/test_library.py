@@ -253,20 +253,18 @@ def start_chaos_drill(staging: Environment, leader: Person) -> Drill:
     return Drill.objects.get(pk=response.json()["id"])
 
 
-def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simulators, staging: Environment) -> None:
+def test_demo_drill_runs_on_staging_without_affecting_production(world: Simulators, staging: Environment) -> None:
     production_before = (get_live_version(world, "prj_pulse"), world.state("http")["flags"]["pulse"])
     leader = get_role_holder(staging.organisation, "incident-commander")
     drill = start_chaos_drill(staging, leader)
     playbook = drill.playbook
     flags_mid_drill: dict[str, Any] = {}
     case = PlaybookCase(
-        playbook.slug,
-        "pulse",
-        lambda outside: get_live_version(outside, "prj_pulsestaging"),
-        "v1.2.2",
-        manual_steps={
-            "Somebody notices by themselves": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])
-        },
+        playbook=playbook.slug,
+        team="pulse",
+        read_state=lambda outside: get_live_version(outside, "prj_pulsestaging"),
+        expected="v1.2.2",
+        manual_steps={"Wait for detection": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])},
     )
     target = resolve_target(staging, case.target, before=drill.incident.started_at)
     rollback = proposals.propose(
@@ -277,6 +275,7 @@ def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simul
     assert drills.close(drill, by=leader, outcome="worked", lessons="None").state == "held"
 
     assert case.read_state(world) == case.expected
+    # The drill disables a staging flag and then restores it. Production is never touched.
     assert flags_mid_drill["pulsestaging"]["aiSummarization"] == {"enabled": False}
     assert world.state("http")["flags"]["pulsestaging"]["aiSummarization"] == {"enabled": True}
     assert flags_mid_drill["pulse"] == production_before[1]
@@ -284,7 +283,8 @@ def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simul
 
 
 @pytest.mark.parametrize("old_url", ["http://127.0.0.1:1/http.staging", None], ids=["new-port", "production-url"])
-def test_the_demo_drill_starts_after_a_restart(world: Simulators, staging: Environment, old_url: str | None) -> None:
+def test_demo_drill_starts_after_restart(world: Simulators, staging: Environment, old_url: str | None) -> None:
+    """Reseeding repairs a staging connection that has a stale port or points at production."""
     flags = Connection.objects.filter(pk=staging.connections.get(role="flags").connection_id)
     flags.update(base_url=old_url or world.get_url("http"))
     seed.seed()

@@ -82,7 +82,7 @@ def wait_for_output(rollback: Rollback) -> None:
     """Wait until the command's first output line is stored on the step."""
     deadline = time.monotonic() + 20
     while not rollback.steps.get().proof:
-        assert time.monotonic() < deadline, "The command's line was never written."
+        assert time.monotonic() < deadline, "Timed out waiting for the command's output."
         time.sleep(0.05)  # the heartbeat thread writes it
 
 
@@ -95,10 +95,10 @@ def test_call_outlasting_lease_keeps_worker_and_shows_progress(
         page = browser_for(scenario.ava).get(f"/rollbacks/{slow_rollback.pk}/").content.decode()
         (tmp_path / "go-on").touch()
     assert "dropping a column" in page
-    assert "of at most 30 min" in page
-    assert "Cancelling ends the command within seconds" in page
+    assert "(limit: 30m)" in page
+    assert "Cancelling terminates the command and its child processes within seconds" in page
     slow_rollback.refresh_from_db()
-    assert (slow_rollback.state, slow_rollback.fence) == ("succeeded", 1)
+    assert (slow_rollback.state, slow_rollback.fence) == ("succeeded", 1)  # the lease was acquired only once
     assert slow_rollback.attempts.get().state == "succeeded"
 
 
@@ -108,9 +108,9 @@ def test_cancellation_kills_command_and_reports_unknown_outcome(scenario: Scenar
         lifecycle.cancel(slow_rollback, by=scenario.rae, reason="It locks the shop")
     slow_rollback = scenario.run(slow_rollback)
     assert slow_rollback.state == "cancelled"
-    assert "Unclear: step 1" in slow_rollback.reason
+    assert "Outcome unknown: step 1" in slow_rollback.reason
     evidence = slow_rollback.attempts.get().evidence
-    assert "Its rollback was cancelled." in evidence["message"]
+    assert "The rollback was cancelled." in evidence["message"]
 
 
 def test_call_of_dead_worker_gets_settle_time_before_verdict() -> None:

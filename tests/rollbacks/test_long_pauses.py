@@ -44,16 +44,16 @@ def create_paused_run(stage: Scenario, *, after: int) -> Rollback:
 
 
 def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=0), 2)
-    with pytest.raises(
-        ApplicationError, match=r"run out while RB-1 was paused\. Nothing was sent\. Update plan and ask again"
-    ):
+    rollback = backdate_by_hours(create_paused_run(scenario, after=0), hours=2)
+    with pytest.raises(ApplicationError, match=r"approval expired while RB-1 was paused\. No requests were sent"):
         lifecycle.resume(rollback, by=scenario.rae, reason="Now")
+    # The database enforces the same rule.
     with pytest.raises(DatabaseError, match="has run out, and nothing was sent"), transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(pause_requested=False)
+    # Updating the plan cancels the run and creates a new proposal.
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Update plan and ask again" in page
+    assert "Update plan and request approval" in page
     assert "Cancel rollback" in page
     redirect_url = browser.post(f"/rollbacks/{rollback.pk}/plans/")["Location"]
     new_rollback = Rollback.objects.exclude(pk=rollback.pk).get()
@@ -63,15 +63,16 @@ def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> N
 
 
 def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), 2)
+    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=2)
     path = f"/api/v1/rollbacks/{rollback.pk}/resume"
     payload = (
         make_api_client(scenario.rae, "write").post(path, {"reason": "Now"}, content_type="application/json").json()
     )
     approval_request = ApprovalRequest.objects.get(pk=payload["approval"])
-    assert (payload["state"], approval_request.title) == ("paused", "Continue RB-1: Put the previous version back")
+    assert (payload["state"], approval_request.title) == ("paused", "Resume RB-1: Put the previous version back")
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now, please").state == "paused"
-    assert "Continue RB-1" in sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "Resume RB-1" in sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    # Someone other than the requester must approve.
     vote_kwargs: dict[str, Any] = {"decision": "approve", "content_hash": approval_request.content_hash}
     with pytest.raises(ForbiddenError):
         questions.vote(approval_request, by=scenario.rae, **vote_kwargs)
@@ -82,11 +83,12 @@ def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scen
 
 
 def test_brief_resume_does_not_renew_approval_and_cancel_still_works(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), 0.7)
+    # The approval lasts one hour, so only the two pauses together exceed it.
+    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=0.7)
     lifecycle.resume(rollback, by=scenario.rae, reason="For a moment")
     lifecycle.pause(rollback, by=scenario.rae, reason="And again")
     assert scenario.run(rollback).state == "paused"
-    rollback = backdate_by_hours(rollback, 0.7)
+    rollback = backdate_by_hours(rollback, hours=0.7)
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now").state == "paused"
     approval_request = ApprovalRequest.objects.get(kind="rollback.resume")
     lifecycle.cancel(rollback, by=scenario.rae, reason="Enough")
@@ -104,6 +106,6 @@ def test_run_paused_by_earlier_version_can_resume(scenario: Scenario) -> None:
     rollback = create_paused_run(scenario, after=0)
     Rollback.objects.filter(pk=rollback.pk).update(paused_at=None)
     assert (
-        lifecycle.resume(backdate_by_hours(rollback, 48), by=scenario.rae, reason="After the upgrade").state
+        lifecycle.resume(backdate_by_hours(rollback, hours=48), by=scenario.rae, reason="After the upgrade").state
         == "running"
     )

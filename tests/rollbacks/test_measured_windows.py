@@ -34,10 +34,11 @@ def examine_error_rate(vendor: FakeVendor, minutes_ago: float, **parameters: Any
 @pytest.mark.parametrize(
     ("minutes_ago", "holds", "expected_text"),
     [
-        (0.5, None, "not enough yet"),
-        (4.9, None, "not enough yet"),
-        (7.5, True, "over 7 min"),
-        (60, True, "over 20 min"),
+        # The stub's metric has a resolution of 5 minutes.
+        (0.5, None, "Not enough data yet"),
+        (4.9, None, "Not enough data yet"),
+        (7.5, True, "over 7m"),
+        (60, True, "over 20m"),
     ],
 )
 def test_window_starts_after_change_and_is_inconclusive_until_long_enough(
@@ -50,4 +51,4 @@ def test_window_starts_after_change_and_is_inconclusive_until_long_enough(
 
 def test_errors_after_change_are_reported_before_window_is_full(vendor: FakeVendor) -> None:
     vendor.rate = 25
-    assert examine_error_rate(vendor, 6, window_minutes=20).holds is False
+    assert examine_error_rate(vendor, minutes_ago=6, window_minutes=20).holds is False

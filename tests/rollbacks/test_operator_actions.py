@@ -89,6 +89,7 @@ def count_slack_posts(stage: Scenario) -> int:
 def test_retry_of_unverifiable_call_needs_second_approver(
     scenario: Scenario, unverifiable_rollback: Rollback, second_operator: Person
 ) -> None:
+    # The first request took effect, but its response was lost, so a retry posts a duplicate.
     assert count_slack_posts(scenario) == 1
     approval_request = requests.retry(unverifiable_rollback, 1, by=scenario.rae, reason="The old system did not switch")
     assert isinstance(approval_request, ApprovalRequest)
@@ -104,14 +105,14 @@ def test_retry_of_unverifiable_call_needs_second_approver(
 
 
 def test_retry_voids_open_requests_for_step(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
     assert approval_request in questions.list_awaiting_vote(scenario.ava)
     deploy_externally(scenario, "v2.31.0")
-    requests.retry(stuck_rollback, 1, by=scenario.rae, reason="It is back where the plan found it")
+    requests.retry(stuck_rollback, 1, by=scenario.rae, reason="Production matches the plan again")
     approval_request.refresh_from_db()
     assert approval_request.state == "void"
     assert questions.list_awaiting_vote(scenario.ava) == []
-    with pytest.raises(ApplicationError, match="This request is closed: withdrawn"):
+    with pytest.raises(ApplicationError, match=r"This request is closed \(withdrawn\)"):
         approve(approval_request, scenario.ava)
     assert scenario.run(stuck_rollback).state == "succeeded"
 
@@ -120,14 +121,14 @@ def test_cancellation_voids_open_step_requests(
     scenario: Scenario, stuck_rollback: Rollback, second_operator: Person
 ) -> None:
     approval_request = requests.request_adoption(
-        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+        stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard"
     )
     assert approval_request in questions.list_awaiting_vote(second_operator)
     lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out")
     assert questions.list_awaiting_vote(second_operator) == []
     assert scenario.run(stuck_rollback).state == "cancelled"
     voided_event = Event.objects.get(kind="question.voided", subject_id=str(approval_request.pk))
-    assert f"{stuck_rollback.reference} is cancelled" in voided_event.text
+    assert f"{stuck_rollback.reference} was cancelled" in voided_event.text
 
 
 def test_finished_run_voids_open_step_requests(scenario: Scenario) -> None:
@@ -135,7 +136,7 @@ def test_finished_run_voids_open_step_requests(scenario: Scenario) -> None:
     approval_request = requests.request_skip(rollback, 3, by=scenario.rae, reason="The cache is empty anyway")
     assert step_requests.withdraw_obsolete() == 0
     assert scenario.run(rollback).state == "succeeded"
-    with pytest.raises(ApplicationError, match="succeeded already"):
+    with pytest.raises(ApplicationError, match=r"no longer applies .*\(status: succeeded\)"):
         approve_as_both(scenario, approval_request)
     assert step_requests.withdraw_obsolete() == 1
     approval_request.refresh_from_db()
@@ -148,23 +149,23 @@ def approve_as_both(stage: Scenario, approval_request: ApprovalRequest) -> None:
 
 
 def test_duplicate_skip_request_is_rejected(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    first_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    first_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
     page = sign_in(scenario.rae).get(f"/rollbacks/{stuck_rollback.pk}/steps/1/").content.decode()
-    assert "It is withdrawn if you continue" in page
+    assert "Retrying the step or cancelling the run withdraws the request." in page
     assert f"/approvals/{first_request.pk}/" in page
-    with pytest.raises(ApplicationError, match="Rae has asked for this already") as exc_info:
-        requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    with pytest.raises(ApplicationError, match="Rae has already requested this") as exc_info:
+        requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
     assert exc_info.value.extra["approval"] == str(first_request.pk)
 
 
 def test_adoption_request_is_rejected_without_eligible_approver(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    with pytest.raises(ApplicationError, match="Nobody else here may approve"):
-        requests.request_adoption(stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard")
+    with pytest.raises(ApplicationError, match="No other user can approve this"):
+        requests.request_adoption(stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard")
     assert ApprovalRequest.objects.filter(kind="rollback.adopt").count() == 0
 
 
 def test_vote_does_not_count_after_role_is_revoked(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
     approve(approval_request, scenario.ava)
     scenario.ava.role_assignments.all().delete()
     approve(approval_request, scenario.cleo)
@@ -178,17 +179,17 @@ def test_adoption_stores_reason_evidence_and_observed_state(
 ) -> None:
     observed_state = diagnosis.capture_evidence(stuck_rollback, stuck_rollback.steps.get(position=1))
     approval_request = requests.request_adoption(
-        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="Dashboard", observations=observed_state
+        stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="Dashboard", observations=observed_state
     )
     facts = {fact.label: fact.text for fact in questions.get_facts(approval_request)}
-    assert facts["Why"] == "Moved by hand."
+    assert facts["Reason"] == "Moved manually."
     assert facts["Evidence"] == "Dashboard."
-    assert "Vercel" in facts["The portal read then"]
+    assert "Vercel" in facts["State when requested"]
     page = sign_in(second_operator).get(f"/approvals/{approval_request.pk}/").content.decode()
     assert "Dashboard." in page
     approve(approval_request, second_operator)
     step = stuck_rollback.steps.get(position=1)
-    assert step.message == "Taken as done on people's word: Moved by hand. Evidence: Dashboard."
+    assert step.message == "Marked as done without verification: Moved manually. Evidence: Dashboard."
     adopted_event = Event.objects.get(kind="rollback.step_adopted", subject_id=str(stuck_rollback.pk))
     assert adopted_event.details["seen"] == observed_state
 
@@ -219,12 +220,14 @@ def test_api_exposes_step_readings_and_choices(
         "skip": "",
         "cancellation": "",
     }
+    # The reading changes once production serves the target.
     response = client.post(f"{path}/readings", {}, content_type="application/json")
     assert response.status_code == 201
-    assert response.json()["items"][0]["means"] == "not as wanted"
+    assert response.json()["items"][0]["means"] == "mismatch"
     deploy_externally(scenario, "v2.30.4")
     response = client.post(f"{path}/readings", {}, content_type="application/json")
-    assert response.json()["items"][0]["means"] == "as wanted"
+    assert response.json()["items"][0]["means"] == "as expected"
+    # An unknown step, a stakeholder, and an approver who is not an operator.
     assert client.get(f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/9").status_code == 404
     assert make_api_client(scenario.mallory).get(path).status_code == 403
     denied_choices = make_api_client(scenario.ava).get(path).json()["choices"]
@@ -235,8 +238,8 @@ def test_readings_fragment_refreshes_and_shows_time(scenario: Scenario, stuck_ro
     browser = sign_in(scenario.rae)
     deploy_externally(scenario, "v2.31.0")
     page = browser.get(f"/rollbacks/{stuck_rollback.pk}/steps/1/readings/").content.decode()
-    assert "Looked at" in page
-    assert "Look now" in page
+    assert "Last checked at" in page
+    assert "Check now" in page
     assert "<html" not in page
 
 
@@ -244,17 +247,17 @@ def test_applied_steps_are_shown_before_and_after_cancellation(scenario: Scenari
     rollback = scenario.run(scenario.approve(scenario.propose(MANUAL_STEP_PLAYBOOK)))
     assert rollback.state == "needs_operator"
     browser, page_url = sign_in(scenario.rae), f"/rollbacks/{rollback.pk}/"
-    assert "Done: step 1 · not done: steps 2–4" in compact_html(browser.get(page_url))
+    assert "Completed: step 1 · not completed: steps 2–4" in compact_html(browser.get(page_url))
     response = make_api_client(scenario.rae).post(
         f"/api/v1/rollbacks/{rollback.pk}/cancellation", {"reason": "The fix is out"}, content_type="application/json"
     )
     assert response.json()["standing"]["applied"] == [1]
     assert response.json()["standing"]["not_applied"] == [2, 3, 4]
-    assert "Cancelling: no new step will start." in compact_html(browser.get(page_url))
+    assert "Cancelling. No new steps will start." in compact_html(browser.get(page_url))
     assert scenario.run(rollback).state == "cancelled"
     final_page = compact_html(browser.get(page_url))
-    assert "Cancelled: no more steps will run." in final_page
-    assert "Done: step 1 · not done: steps 2–4" in final_page
+    assert "Cancelled. No further steps will run." in final_page
+    assert "Completed: step 1 · not completed: steps 2–4" in final_page
 
 
 def test_accepted_step_is_not_shown_as_done_until_verified(scenario: Scenario) -> None:
@@ -262,7 +265,7 @@ def test_accepted_step_is_not_shown_as_done_until_verified(scenario: Scenario) -
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.run(rollback, until=lambda run: run.steps.filter(state="verifying").exists())
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert "Done: nothing · sent, but not yet seen to work: step 1" in page
+    assert "Completed: none · sent, not yet verified: step 1" in page
 
 
 def test_unverifiable_step_is_reported_as_unclear(scenario: Scenario, unverifiable_rollback: Rollback) -> None:
@@ -271,6 +274,7 @@ def test_unverifiable_step_is_reported_as_unclear(scenario: Scenario, unverifiab
 
 
 def test_idempotent_retry_reuses_key_and_leaves_first_attempt_unresolved(scenario: Scenario) -> None:
+    # The response is lost, and the reads that could confirm the outcome fail.
     scenario.outside.inject_fault(kind="reset_after", slug="pagerduty", reads=False)
     scenario.outside.inject_fault(kind="status", slug="pagerduty", status=503, reads=True, times=2 * MAX_READ_ATTEMPTS)
     rollback = scenario.run(scenario.approve(scenario.propose(PAGING_PLAYBOOK)))
@@ -297,11 +301,12 @@ def test_retry_of_accepted_step_only_verifies_after_external_revert(scenario: Sc
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying")
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=scenario.bad.reference)
+    # Backdate the step past its verification timeout.
     rollback.steps.update(applied_at=rollback.steps.get().applied_at - timedelta(hours=1))
     assert scenario.run(rollback).state == "needs_operator"
     choices = {choice.name: choice for choice in list_options(rollback, rollback.steps.get(), scenario.rae)}
-    assert "has accepted it, so nothing more is sent" in choices["retry"].text
-    requests.retry(rollback, 1, by=scenario.rae, reason="Look again")
+    assert "already accepted the request, so this only polls" in choices["retry"].text
+    requests.retry(rollback, 1, by=scenario.rae, reason="Check again")
     scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying")
     assert Attempt.objects.filter(rollback=rollback, kind="apply").count() == 1
 
@@ -309,10 +314,19 @@ def test_retry_of_accepted_step_only_verifies_after_external_revert(scenario: Sc
 def test_step_positions_are_formatted_as_ranges(scenario: Any) -> None:
     assert format_ranges([1, 2, 4, 5, 6, 9]) == "1, 2, 4–6, 9"
     sent_at = scenario.incident.started_at
-    progress = EffectSummary([1, 2], [], [], [InFlightRequest(3, sent_at), InFlightRequest(4, None)], [], [], [], [5])
+    progress = EffectSummary(
+        applied=[1, 2],
+        partly=[],
+        unclear=[],
+        in_flight=[InFlightRequest(3, until=sent_at), InFlightRequest(4, until=None)],
+        skipped=[],
+        undo_unseen=[],
+        put_back=[],
+        not_applied=[5],
+    )
     assert progress.facts == [
-        ("done", "steps 1, 2", None),
-        ("being checked", "step 4", None),
-        ("not done", "step 5", None),
+        ("completed", "steps 1, 2", None),
+        ("checking outcome", "step 4", None),
+        ("not completed", "step 5", None),
         ("still running", "step 3", sent_at),
     ]

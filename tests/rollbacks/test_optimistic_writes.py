@@ -61,7 +61,7 @@ def test_deferred_writes_are_applied_in_order(scenario: Any) -> None:
         for number in range(5):
             write_message_deferred(leased_run, str(number))
     assert list_logged_messages(leased_run) == list("01234")
-    assert verify_chain(leased_run.rollback.organisation_id)[1] is None
+    assert verify_chain(leased_run.rollback.organisation_id)[1] is None  # no fault in the audit log's hash chain
     assert leased_run.rollback.steps.get(position=1).message == "4"
 
 
@@ -69,8 +69,8 @@ def test_writes_are_rejected_after_concurrent_pause(scenario: Any) -> None:
     leased_run = start_leased_run(scenario)
     lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
     with pytest.raises(StaleStateError), leased_run:
-        write_message_deferred(leased_run, "refused")
-        write_message_deferred(leased_run, "sent after it")
+        write_message_deferred(leased_run, "stale write")
+        write_message_deferred(leased_run, "later write")
     assert list_logged_messages(leased_run) == []
     leased_run.refresh()
     assert leased_run.rollback.pause_requested
@@ -90,7 +90,7 @@ def test_concurrently_resumed_run_is_not_paused(scenario: Any) -> None:
     leased_run.refresh()  # this refresh still uses the state just written
     lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
     leased_run.refresh()
-    lifecycle.resume(leased_run.rollback, by=scenario.rae, reason="Go on")
+    lifecycle.resume(leased_run.rollback, by=scenario.rae, reason="Continue")
     with pytest.raises(StaleStateError):
         run_end.finish(leased_run, "paused", "")
     assert Rollback.objects.get(pk=leased_run.rollback.pk).state == "running"
@@ -103,7 +103,7 @@ def test_rejected_outcome_is_rewritten_and_keeps_concurrent_pause(scenario: Any)
         lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
         leased_run.rollback.pause_requested = False  # stale state at response time
         attempts._record_outcome(leased_run, attempt, SUCCESS_OUTCOME, Journal())
-        write_message_deferred(leased_run, "sent after it")
+        write_message_deferred(leased_run, "later write")
     assert Attempt.objects.get(pk=attempt.pk).state == "succeeded"
     assert leased_run.rollback.steps.get(position=1).state == "verifying"
     assert list_logged_messages(leased_run) == []
@@ -125,13 +125,14 @@ def test_intent_after_rejected_outcome_is_dropped_but_outcome_is_written(scenari
 def test_log_line_is_renumbered_on_conflict(scenario: Any) -> None:
     leased_run, journal = start_leased_run(scenario), Journal()
     line_number = next(leased_run._line_numbers)
+    # Another transaction has already taken the number that this worker will use next.
     LogLine.objects.create(
         organisation_id=leased_run.rollback.organisation_id,
         rollback=leased_run.rollback,
         position=1,
         number=line_number + 1,
         at=database_now(),
-        text="From a transaction that was taken for lost",
+        text="From a transaction that was presumed lost",
     )
     journal.add_line("Ours")
     with leased_run:
@@ -143,6 +144,7 @@ def test_outcome_with_stale_fence_is_spooled_instead_of_written(scenario: Any) -
     leased_run = start_leased_run(scenario)
     with pytest.raises(LeaseLostError), leased_run:
         attempt = write_intent(leased_run)
+        # Another worker takes over the run.
         Rollback.objects.filter(pk=leased_run.rollback.pk).update(lease_expires_at=None)
         assert lease.acquire(leased_run.rollback.pk)
         attempts._record_outcome(leased_run, attempt, SUCCESS_OUTCOME, Journal())
@@ -168,21 +170,21 @@ def test_write_callback_that_reads_runs_in_transaction(scenario: Any) -> None:
     line_counts = []
 
     def write_and_read(run: Rollback) -> None:
-        write_message(leased_run, "said")
+        write_message(leased_run, "message")
         line_counts.append(LogLine.objects.filter(rollback=run).count())
         assert connection.in_atomic_block
 
     with leased_run:
         leased_run.write(write_and_read)
     assert len(line_counts) == 1
-    assert list_logged_messages(leased_run) == ["said"]
+    assert list_logged_messages(leased_run) == ["message"]
 
 
 def test_query_sees_deferred_writes(scenario: Any) -> None:
     leased_run = start_leased_run(scenario)
     with leased_run:
-        write_message_deferred(leased_run, "said")
-        assert list_logged_messages(leased_run) == ["said"]
+        write_message_deferred(leased_run, "message")
+        assert list_logged_messages(leased_run) == ["message"]
 
 
 def test_skewed_clock_estimate_is_rejected_and_corrected(scenario: Any) -> None:
@@ -191,9 +193,9 @@ def test_skewed_clock_estimate_is_rejected_and_corrected(scenario: Any) -> None:
         for skew in (timedelta(hours=1), -timedelta(hours=1)):
             leased_run._clock = DatabaseClock()
             leased_run._clock.add_sample(database_now() + skew, time.monotonic())
-            leased_run.write(lambda run: write_message(leased_run, "said"))
+            leased_run.write(lambda run: write_message(leased_run, "message"))
             assert abs(leased_run.refresh() - datetime.now(UTC)) < timedelta(minutes=1)
-    assert list_logged_messages(leased_run) == ["said", "said"]
+    assert list_logged_messages(leased_run) == ["message", "message"]
 
 
 def test_clock_estimate_is_never_ahead_and_lags_little(scenario: Any) -> None:

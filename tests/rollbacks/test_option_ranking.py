@@ -50,57 +50,64 @@ def rank_offers(offers, judgement=NO_MATRIX_MATCH, minutes_left=41):
             30,
             41,
             "rollback",
-            "A fix takes 30 min, the rollback 8 min; the time to recover ends in 41 min.",
+            "A fix takes 30m and a rollback takes 8m. The RTO expires in 41m.",
         ),
         (
             NO_MATRIX_MATCH,
             5,
             41,
             "hotfix",
-            "A fix takes 5 min, the rollback 8 min; the time to recover ends in 41 min.",
+            "A fix takes 5m and a rollback takes 8m. The RTO expires in 41m.",
         ),
         (
             NO_MATRIX_MATCH,
             None,
             -9,
             "rollback",
-            "No fix is in sight, the rollback takes 8 min; the time to recover ended 9 min",
+            "A fix has no ETA and a rollback takes 8m. The RTO expired 9m ago.",
         ),
         (
             make_judgement(Recommendation.THIS),
             5,
             41,
             "rollback",
-            "Your matrix asks for a rollback here. A fix takes 5 min",
+            "Your decision matrix recommends a rollback. A fix takes 5m",
         ),
         (
             make_judgement(Recommendation.HOTFIX),
             30,
             41,
             "hotfix",
-            "Your matrix asks for a hotfix here. A fix takes 30 min",
+            "Your decision matrix recommends a hotfix. A fix takes 30m",
         ),
         (
             make_judgement(Recommendation.HOTFIX),
             60,
             41,
             "rollback",
-            "A fix takes 1 h, the rollback 8 min; the time to recover ends in 41",
+            "A fix takes 1h and a rollback takes 8m. The RTO expires in 41m.",
         ),
-        (make_judgement(Recommendation.HOTFIX), None, 41, "rollback", "No fix is in sight"),
+        (make_judgement(Recommendation.HOTFIX), None, 41, "rollback", "A fix has no ETA"),
         (
             make_judgement(Recommendation.THIS),
             5,
             6,
             "hotfix",
-            "A fix takes 5 min, the rollback 8 min; the time to recover ends in 6 min",
+            "A fix takes 5m and a rollback takes 8m. The RTO expires in 6m.",
         ),
-        (make_judgement(Recommendation.LATER), 30, 41, "later", "Your matrix lets it wait for a usual release."),
+        (
+            make_judgement(Recommendation.LATER),
+            30,
+            41,
+            "later",
+            "Your decision matrix allows deferring this to a regular release.",
+        ),
     ],
 )
 def test_recommends_rollback_or_hotfix_with_reason(
     judgement, fix_minutes, minutes_left, expected_option, expected_reason
 ):
+    # The default rollback offer takes 8 minutes: 5 for approval and 3 to run.
     recommendation = rank_offers([make_rollback_offer(), make_hotfix_offer(fix_minutes)], judgement, minutes_left)
     assert recommendation.recommended.offer.way == expected_option
     assert recommendation.reason.startswith(expected_reason)
@@ -109,18 +116,15 @@ def test_recommends_rollback_or_hotfix_with_reason(
 def test_hotfix_is_recommended_without_matching_playbook():
     recommendation = rank_offers([make_hotfix_offer(None)])
     assert recommendation.recommended.offer.way == "hotfix"
-    assert recommendation.reason.startswith("No fix is in sight, and no playbook can roll it back here;")
+    assert recommendation.reason.startswith("A fix has no ETA and no rollback playbook is available.")
 
 
 def test_timely_fix_beats_certain_data_loss_unless_matrix_chooses_restore():
     restore = make_rollback_offer("restore", data_loss=DataLoss.ALWAYS)
-    assert rank_offers([restore, make_hotfix_offer(30)]).recommended.offer.way == "hotfix"
-    assert (
-        rank_offers(
-            [restore, make_hotfix_offer(30)], make_judgement(Recommendation.THIS, "restore")
-        ).recommended.offer.playbook
-        == "restore"
-    )
+    offers = [restore, make_hotfix_offer(minutes=30)]
+    assert rank_offers(offers).recommended.offer.way == "hotfix"
+    matrix_selects_restore = make_judgement(Recommendation.THIS, "restore")
+    assert rank_offers(offers, matrix_selects_restore).recommended.offer.playbook == "restore"
 
 
 def test_rollbacks_are_ordered_by_matrix_choice_time_reach_and_loss():
@@ -146,5 +150,6 @@ def test_each_option_compares_projected_finish_with_recovery_deadline():
     rollback_option, hotfix_option, _ = rank_offers(
         [make_rollback_offer(), make_hotfix_offer(None)], minutes_left=7
     ).options
+    # The rollback takes 5 + 3 minutes and misses the deadline. The hotfix has no estimate.
     assert (rollback_option.finish_at, rollback_option.in_time) == (NOW + timedelta(minutes=8), False)
     assert (hotfix_option.finish_at, hotfix_option.in_time) == (None, None)

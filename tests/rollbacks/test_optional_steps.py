@@ -42,7 +42,7 @@ def test_unreachable_chat_does_not_block_rollback(
     assert run_and_get_states(scenario, approved_rollback) == ("succeeded", ["failed", "succeeded"])
 
 
-@pytest.mark.parametrize("fault", [{"status": 503}, {"status": 429, "retry_after": 1}], ids=["down", "too often"])
+@pytest.mark.parametrize("fault", [{"status": 503}, {"status": 429, "retry_after": 1}], ids=["down", "rate limited"])
 def test_chat_errors_do_not_block_rollback(
     scenario: Scenario, approved_rollback: Rollback, fault: dict[str, Any]
 ) -> None:

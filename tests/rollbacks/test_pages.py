@@ -98,13 +98,13 @@ def test_run_timeline_is_short_and_shows_key_events(scenario: Scenario, pending_
     for expected_text in (
         "Ava approved",
         "Cleo approved",
-        "Step 2 is done",
+        "Step 2 completed",
         "Succeeded: Roll back portal",
-        "the gate lets",
+        "The deploy gate now requires approval",
     ):
         assert expected_text in timeline_text
-    assert "asking" not in timeline_text
-    assert "proving that it took effect" not in timeline_text
+    assert "sending request to" not in timeline_text
+    assert "request accepted, verifying" not in timeline_text
 
 
 def test_double_submit_creates_one_rollback(scenario: Scenario) -> None:
@@ -135,6 +135,7 @@ def test_actions_fragment_matches_page_with_a_third_of_the_queries(
     browser = sign_in(scenario.rae)
     with django_assert_max_num_queries(MAX_QUERIES // 3):
         fragment_response = browser.get(rollback_url(stuck_rollback, "deeds/"))
+    # Strip the CSRF tokens, which differ between responses.
     page, fragments = (
         re.sub(r'value="\w{64}"', "", compact_html(response))
         for response in (browser.get(rollback_url(stuck_rollback)), fragment_response)
@@ -165,9 +166,11 @@ def test_overdue_approval_is_shown_as_still_open(scenario: Scenario, pending_rol
         ApprovalRequest.objects.filter(pk=pending_rollback.approval_request_id).update(due_at=timezone.now())
     browser = sign_in(scenario.ava)
     page = compact_html(browser.get(rollback_url(pending_rollback)))
-    assert "You can still vote." in page
-    assert page.count(">59:") == 2, "beside the votes and above the buttons of phones"
-    assert "The vote is overdue, and still counts." in compact_html(browser.get(scenario.incident.get_absolute_url()))
+    assert "You can still approve or reject." in page
+    assert page.count(">59:") == 2, "the countdown to expiry appears in the approval card and in the mobile action bar"
+    assert "The request is overdue but can still be approved." in compact_html(
+        browser.get(scenario.incident.get_absolute_url())
+    )
 
 
 def test_requester_sees_why_they_cannot_approve(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -185,7 +188,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     browser = sign_in(scenario.ava)
     response = submit_vote(browser, rollback, accepts=[], note="Agencies are calling")
     assert response.status_code == 422
-    assert "First accept this loss" in response.content.decode()
+    assert "Accept this data loss first" in response.content.decode()
     assert "Agencies are calling" in response.content.decode()
     response = submit_vote(browser, rollback, confirm="checkout")
     assert response.status_code == 422
@@ -200,11 +203,11 @@ def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rol
     assert "Your password" in browser.get(rollback_url(pending_rollback)).content.decode()
     response = submit_vote(browser, pending_rollback, password="no idea")
     assert (response.status_code, pending_rollback.approval_request.votes.count()) == (422, 0)
-    assert "Nothing was decided." in response.content.decode()
+    assert "Your decision was not recorded." in response.content.decode()
     assert submit_vote(browser, pending_rollback, password=PASSWORD).status_code == 302
     assert pending_rollback.approval_request.votes.count() == 1
     page = browser.get(rollback_url(pending_rollback)).content.decode()
-    assert "You approved. 1 of 2; still missing: Cleo (Client Success Lead)." in page
+    assert "You approved. 1 of 2 approvals; waiting for Cleo (Client Success Lead)." in page
 
 
 def test_rejection_requires_note(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -228,8 +231,8 @@ def test_vote_on_changed_plan_returns_409_with_diff(scenario: Scenario, pending_
     response = submit_vote(sign_in(scenario.ava), pending_rollback, plan_hash=old_plan_hash)
     page = response.content.decode()
     assert response.status_code == 409
-    assert "Nothing was approved" in page
-    assert "Step 3 has changed" in page
+    assert "Your approval was not recorded." in page
+    assert "Step 3 changed" in page
     assert "Clear every share link" in page
 
 
@@ -239,9 +242,9 @@ def test_vote_after_production_changed_returns_409_and_suggests_replan(
     deployments.record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
     response = submit_vote(sign_in(scenario.ava), pending_rollback)
     assert response.status_code == 409
-    assert "Live now is v2.30.4." in response.content.decode()
+    assert "The live release is now v2.30.4." in response.content.decode()
     page = sign_in(scenario.rae).get(rollback_url(pending_rollback)).content.decode()
-    assert "Production has changed since this plan was made." in page
+    assert "Production has changed since this plan was created." in page
 
 
 def test_repeated_submits_cast_one_vote(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -256,9 +259,9 @@ def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pend
     assert rollback.state == "needs_operator"
     browser = sign_in(scenario.rae)
     page = compact_html(browser.get(rollback_url(rollback, "steps/2/")))
-    assert "What Vercel says now" in page
-    assert "not as wanted" in page
-    assert "Nothing has been sent for this step." in page
+    assert "Current state from Vercel" in page
+    assert "mismatch" in page
+    assert "No request has been sent for this step." in page
     assert 'value="look" checked' in page
     stakeholder_response = sign_in(scenario.mallory).get(rollback_url(rollback, "steps/2/"))
     assert stakeholder_response.status_code == 403
@@ -268,13 +271,14 @@ def test_step_decision_requires_reason_and_takes_effect(scenario: Scenario, pend
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
     rollback = scenario.run(scenario.approve(pending_rollback))
     browser, decision_url = sign_in(scenario.rae), rollback_url(rollback, "steps/2/decision/")
+    # Rechecking needs no reason, a retry needs one, and marking as done also needs evidence.
     assert browser.post(decision_url, {"choice": "look"})["Location"].endswith("/steps/2/")
     response = browser.post(decision_url, {"choice": "retry", "reason": ""})
     assert response.status_code == 422
-    assert "Say why" in response.content.decode()
-    response = browser.post(decision_url, {"choice": "adoption", "reason": "Moved by hand", "evidence": ""})
-    assert "Say how you know" in response.content.decode()
-    assert "Moved by hand" in response.content.decode()
+    assert "Enter a reason." in response.content.decode()
+    response = browser.post(decision_url, {"choice": "adoption", "reason": "Moved manually", "evidence": ""})
+    assert "Enter evidence that the step completed" in response.content.decode()
+    assert "Moved manually" in response.content.decode()
     assert browser.post(decision_url, {"choice": "cancellation", "reason": "Enough"}).status_code == 302
     rollback.refresh_from_db()
     assert rollback.state == "cancelling"
@@ -290,14 +294,14 @@ def test_hanging_provider_read_does_not_block_page(
     started_at = timezone.now()
     page = sign_in(scenario.rae).get(rollback_url(rollback, "steps/2/")).content.decode()
     assert (timezone.now() - started_at).total_seconds() < 3
-    assert "did not answer within" in page
+    assert "did not respond within" in page
 
 
 def test_non_operator_sees_why_choices_are_disabled(scenario: Scenario, pending_rollback: Rollback) -> None:
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
     rollback = scenario.run(scenario.approve(pending_rollback))
     page = compact_html(sign_in(scenario.ava).get(rollback_url(rollback, "steps/2/")))
-    assert "Not offered:" in page
+    assert "Unavailable:" in page
     assert 'value="retry" disabled' in page
 
 
@@ -322,9 +326,9 @@ def test_probe_results_are_polled_while_incident_is_open(scenario: Scenario, pen
         requests=12,
         failures=3,
     )
-    assert "25 %" in compact_html(browser.get(poll_url))
+    assert re.search(r">\s*25%\s*<", compact_html(browser.get(poll_url)))  # 3 of 12 requests failed
     assert browser.get(rollback_url(pending_rollback, "seen/?state=running")).status_code == 204, (
-        "the stream has told more"
+        "a poll for a different run state returns no content"
     )
     with triggers_disabled("incidents_incident"):
         Incident.objects.filter(pk=pending_rollback.incident_id).update(state="resolved", resolved_at=timezone.now())
@@ -337,7 +341,7 @@ def test_retired_playbook_is_rejected_without_substitution(scenario: Scenario) -
     upkeep.retire(retired_playbook, by=SYSTEM, reason="Replaced")
     response = sign_in(scenario.rae).post("/rollbacks/new/", form)
     assert response.status_code == 422
-    assert "not offered here any more. Nothing was proposed." in compact_html(response)
+    assert "no longer available, so no proposal was created." in compact_html(response)
     assert not Rollback.objects.exists()
     assert sign_in(scenario.rae).post("/rollbacks/new/", form | {"playbook": other_playbook.slug}).status_code == 302
 
@@ -347,9 +351,9 @@ def test_time_input_uses_user_time_zone(scenario: Scenario) -> None:
     scenario.rae.user.save()
     scenario.publish(f"{SMALL_PLAYBOOK}inputs: {{moment: {{title: Moment, kind: time}}}}\n")
     browser, form = sign_in(scenario.rae), {"incident": str(scenario.incident.pk), "playbook": "small-rollback"}
-    assert "as clocks go in Australia/Melbourne" in compact_html(browser.get("/rollbacks/new/", form))
+    assert "Time zone: Australia/Melbourne" in compact_html(browser.get("/rollbacks/new/", form))
     browser.post("/rollbacks/new/", form | {"target": str(scenario.good.pk), "input-moment": "2026-07-01 09:05"})
-    assert Rollback.objects.get().inputs == {"moment": "2026-06-30T23:05:00Z"}
+    assert Rollback.objects.get().inputs == {"moment": "2026-06-30T23:05:00Z"}  # Melbourne is UTC+10 in July
 
 
 def test_log_query_count_is_independent_of_length(

@@ -64,14 +64,15 @@ def test_plan_includes_connection_and_check_parameters(scenario: Any, vendor: Fa
     assert planned_step["check"]["parameters"] == {"window_minutes": 5, "below": 1}
     assert planned_step["gives_up_seconds"] == 3
     page = browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Share of failed requests over 5 min, below 1 %" in page
+    assert "Share of failed requests over 5 min, below 1%" in page
 
 
 def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "succeeded"
     step = rollback.steps.get()
-    assert step.message == "Share of failed requests: 0.2 % over 5 min, from 1200 samples; wanted below 1 %."
+    # The stub vendor reports 0.2% from 1,200 samples by default.
+    assert step.message == "Share of failed requests: 0.2% over 5m (1200 samples); expected below 1%."
     assert step.proof == [{"mark": "done", "text": step.message}]
     assert any("Foreign: Share of failed requests" in text for text in LogLine.objects.values_list("text", flat=True))
     assert "Foreign" in browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
@@ -83,14 +84,14 @@ def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) 
     assert rollback.state == "failed"
     step = rollback.steps.get()
     assert step.state == "failed"
-    assert "7.5 % over 5 min" in step.message
+    assert "7.5% over 5m" in step.message
     assert step.proof[0]["mark"] == "failed"
-    assert len(vendor.requested_paths) == 2, "asked at once and when its time was over, not in between"
+    assert len(vendor.requested_paths) == 2, "polled only at the start and at the timeout"
     assert step.started_at
     assert step.finished_at
     duration = (step.finished_at - step.started_at).total_seconds()
     assert 3 <= duration < provider_checks.get_poll_seconds(PlannedStep(get_first_planned_step(rollback))), (
-        "the last look is at the end of its time"
+        "the last poll happens at the timeout, not after a full poll interval"
     )
 
 
@@ -109,7 +110,7 @@ def test_missing_data_is_not_treated_as_healthy(scenario: Any, vendor: FakeVendo
     vendor.rate = None
     rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "failed"
-    assert "no data over 5 min" in rollback.steps.get().message
+    assert "no data over 5m" in rollback.steps.get().message
 
 
 def test_diagnosis_evaluates_check(scenario: Any, vendor: FakeVendor) -> None:
@@ -117,20 +118,20 @@ def test_diagnosis_evaluates_check(scenario: Any, vendor: FakeVendor) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     step = rollback.steps.get()
     assert [(reading.mark, reading.meaning) for reading in diagnosis.fetch_readings(rollback, step)] == [
-        ("failed", "not as wanted")
+        ("failed", "mismatch")
     ]
     vendor.rate = 0.1
-    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["as wanted"]
+    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["as expected"]
     vendor.broken = 503
-    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["cannot be told"]
+    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["unknown"]
 
 
 @pytest.mark.parametrize(
     ("check_yaml", "expected_error"),
     [
-        ("use: metrics.loss_share, with: {window_minutes: 5}", "Say what the value must be"),
-        ("use: metrics.guess, with: {}", "Foreign has no check “guess”"),
-        ("use: errors.loss_share, with: {window_minutes: 5, below: 1}", "needs a errors connection"),
+        ("use: metrics.loss_share, with: {window_minutes: 5}", "A threshold is required"),
+        ("use: metrics.guess, with: {}", "Foreign does not support the check “guess”"),
+        ("use: errors.loss_share, with: {window_minutes: 5, below: 1}", "requires an? errors connection"),
     ],
 )
 def test_invalid_check_is_rejected_at_planning(
@@ -147,10 +148,10 @@ def test_playbook_fits_only_where_check_connections_exist(scenario: Any, vendor:
     scenario.publish(METRIC_CHECK_PLAYBOOK)
     assert "asks" in library.list_applicable_slugs(scenario.environment)
     url = f"/rollbacks/new/?incident={scenario.incident.pk}"
-    assert "Cannot run here" not in browser_for(scenario.rae).get(url).content.decode()
+    assert "Unavailable playbooks" not in browser_for(scenario.rae).get(url).content.decode()
     scenario.environment.connections.filter(role="metrics").delete()
     assert "asks" not in library.list_applicable_slugs(scenario.environment)
-    assert "has no connection for: Metrics" in browser_for(scenario.rae).get(url).content.decode()
+    assert "is missing connections: Metrics" in browser_for(scenario.rae).get(url).content.decode()
 
 
 @pytest.mark.parametrize(("minutes", "seconds"), [(None, 5.0), (1, 5.0), (5, 10.0), (60, 30.0)])
@@ -163,4 +164,4 @@ def test_poll_interval_scales_with_metric_window(minutes: int | None, seconds: f
 def test_retry_description_names_provider(scenario: Any, vendor: FakeVendor) -> None:
     rollback = scenario.propose(METRIC_CHECK_PLAYBOOK)
     description = options.describe_retry(rollback, rollback.steps.get(), "Foreign", may_duplicate=False)
-    assert description == "Foreign is asked again until it answers as wanted or the time is over. Reads only."
+    assert description == "Polls Foreign until the check passes or times out. Read-only."

@@ -74,7 +74,7 @@ def test_definite_rejection_fails_run_and_reports_no_change(scenario: Any) -> No
     assert rollback.state == "failed"
     assert list_effective_requests(scenario) == []
     assert list_attempt_states(rollback) == ["rejected"]
-    assert "Done: nothing" in rollback.reason
+    assert "Completed: none" in rollback.reason
     assert rollback.finished_at
 
 
@@ -82,7 +82,7 @@ def test_definite_rejection_fails_run_and_reports_no_change(scenario: Any) -> No
     ("first_fault", "last_attempt_state", "final_state", "expected_reason"),
     [
         ("reset_after", "reconciled_applied", "succeeded", ""),
-        ("reset_before", "reconciled_not_applied", "failed", "The earlier request had not worked either."),
+        ("reset_before", "reconciled_not_applied", "failed", "The earlier request also had no effect."),
     ],
 )
 def test_rejection_after_ambiguous_attempt_is_reconciled_first(
@@ -111,7 +111,7 @@ def test_drift_after_planning_needs_operator_and_sends_nothing(scenario: Any) ->
     scenario.outside.advance(30)
     rollback = scenario.run(rollback)
     assert rollback.state == "needs_operator", rollback.state
-    assert "not what the plan was made for" in rollback.reason
+    assert "does not match the plan" in rollback.reason
     assert [entry for entry in scenario.outside.journal("vercel") if entry["method"] == "POST"] == []
 
 
@@ -144,14 +144,14 @@ def test_pause_and_resume_and_cancel(scenario: Any) -> None:
     rollback = scenario.run(rollback)
     assert rollback.state == "paused"
     assert scenario.outside.effects() == []
-    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    lifecycle.resume(rollback, by=scenario.rae, reason="Continue")
     rollback = scenario.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     rollback = scenario.run(rollback)
     assert rollback.state == "cancelled"
     assert rollback.reason.startswith("The fix is out. ")
-    assert "Done: step" in rollback.reason
-    assert "Not done: " in rollback.reason
+    assert "Completed: step" in rollback.reason
+    assert "Not completed: " in rollback.reason
 
 
 def test_cancelled_run_verifies_ambiguous_attempt_that_applied(scenario: Any) -> None:
@@ -161,7 +161,7 @@ def test_cancelled_run_verifies_ambiguous_attempt_that_applied(scenario: Any) ->
     lifecycle.cancel(rollback, by=scenario.rae, reason="We changed our mind")
     rollback = scenario.run(rollback)
     assert (rollback.state, rollback.steps.get().state) == ("cancelled", "succeeded")
-    assert "Done: step 1." in rollback.reason
+    assert "Completed: step 1." in rollback.reason
 
 
 def test_pause_does_not_count_against_check_timeout(scenario: Any) -> None:
@@ -192,14 +192,14 @@ def test_adoption_needs_second_approver_and_is_marked_unverified(scenario: Any) 
     rollback = scenario.run(rollback, seconds=90)
     second_approver = PersonFactory(organisation=scenario.organisation, name="Second", roles=["technical-lead"])
     approval_request = requests.request_adoption(
-        rollback, 1, by=scenario.rae, reason="Done by hand", evidence="dashboard says so"
+        rollback, 1, by=scenario.rae, reason="Done manually", evidence="dashboard says so"
     )
     rollback.refresh_from_db()
     assert rollback.state == "needs_operator"
     questions.vote(approval_request, by=second_approver, decision="approve", content_hash=approval_request.content_hash)
     rollback = scenario.run(rollback)
     assert rollback.state == "succeeded"
-    assert rollback.steps.get(position=1).message.startswith("Taken as done on people's word")
+    assert rollback.steps.get(position=1).message.startswith("Marked as done without verification")
 
 
 def test_undecryptable_credentials_need_operator_until_repaired(scenario: Any) -> None:
@@ -209,7 +209,7 @@ def test_undecryptable_credentials_need_operator_until_repaired(scenario: Any) -
     type(connection_row).objects.filter(pk=connection_row.pk).update(encrypted_credentials="gAAAAAbroken")
     rollback = scenario.run(rollback)
     assert rollback.state == "needs_operator"
-    assert "The portal could not continue" in rollback.reason
+    assert "The run stopped because of an internal error" in rollback.reason
     type(connection_row).objects.filter(pk=connection_row.pk).update(encrypted_credentials=ciphertext)
     requests.retry(rollback, 1, by=scenario.rae, reason="Key is back")
     assert scenario.run(rollback).state == "succeeded"

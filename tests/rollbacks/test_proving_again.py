@@ -40,7 +40,7 @@ verification:
 
 
 def make_observation(holds: bool | None) -> CheckSample:
-    return CheckSample("It answers", holds, "so it is", MINUTE)
+    return CheckSample("It answers", holds, "Check result", MINUTE)
 
 
 @pytest.mark.parametrize(
@@ -72,6 +72,7 @@ def test_stage_passes_only_if_all_checks_pass_at_its_end(
 
 
 def create_finished_run(stage: Any) -> Rollback:
+    """Return a succeeded run of FOLLOW_UP_PLAYBOOK, with the healthy release live."""
     deploy_externally(stage, "v2.30.4")
     rollback = stage.run(stage.approve(stage.propose(FOLLOW_UP_PLAYBOOK)))
     requests.request_adoption(rollback, 1, by=stage.rae, reason="Done", evidence="Seen")
@@ -103,6 +104,7 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> N
     item = Checklist.objects.get(title="The first half hour").items.get()
     assert item.due_at == pytest.approx(rollback.finished_at + timedelta(minutes=30), abs=timedelta(seconds=5))
     lifecycle.resolve(scenario.incident, by=scenario.rae)
+    # The first stage is checked once now, and passes when its 30 minutes are over.
     assert follow_up_checks.run_due_checks() == 1
     assert follow_up_checks.run_due_checks() == 0
     backdate_stages(rollback, 30)
@@ -115,12 +117,13 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> N
     assert stages[1]["next_at"]
     page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).content.decode()
     assert "<b>The first half hour</b>" in page
-    assert "next look" in page
+    assert "next check" in page
 
 
 def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any) -> None:
     rollback = create_finished_run(scenario)
     deploy_externally(scenario, "v2.31.0")
+    # A failing check fails the stage only after its one-minute grace period.
     assert follow_up_checks.run_due_checks() == 1
     assert not Event.objects.filter(kind="rollback.proof_failed").exists()
     backdate_stages(rollback, 2)
@@ -128,15 +131,16 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     assert "It answers" in Event.objects.get(kind="rollback.proof_failed").details["message"]
     assert [follow_up_alerts.queue_warnings(), follow_up_alerts.queue_warnings()] == [1, 0]
     assert (
-        "portal fails its follow-up checks after RB-1." in Notification.objects.get(reason__startswith="not-well:").text
+        "portal failed its follow-up checks after RB-1."
+        in Notification.objects.get(reason__startswith="not-well:").text
     )
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Follow-up checks failed: The first half hour." in page
     assert "Propose another rollback" in page
-    assert "See the checks" in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    assert "View checks" in browser.get(scenario.incident.get_absolute_url()).content.decode()
     lifecycle.resolve(scenario.incident, by=scenario.rae)  # resolving acknowledges the failure
-    assert "See the checks" not in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    assert "View checks" not in browser.get(scenario.incident.get_absolute_url()).content.decode()
 
 
 def test_new_run_supersedes_follow_up_stage(scenario: Any) -> None:
@@ -154,6 +158,7 @@ def test_concurrent_workers_write_one_result(scenario: Any) -> None:
     assert follow_up_checks.run_due_checks() == 0
     FollowUpStage.objects.filter(pk=first_claim.pk).update(wake_at=database_now())  # the first claim timed out
     assert follow_up_checks.run_due_checks() == 1
+    # The first worker's late result is discarded.
     event_count = Event.objects.filter(kind="rollback.proof_seen").count()
     follow_up_checks._save_samples(first_claim, [make_observation(False)])
     assert Event.objects.filter(kind="rollback.proof_seen").count() == event_count

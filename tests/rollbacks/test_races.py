@@ -40,6 +40,18 @@ FEW_ROUNDS = 8
 RACER_COUNT = 8
 CONNECTION_PARAMS = ("dbname", "user", "password", "host", "port")
 
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+UNIQUE_VIOLATION = "23505"
+FROZEN = "RG001"
+STALE_FENCE = "RG002"
+WRONG_STATE = "RG003"
+OUT_OF_ORDER = "RG004"
+INVALID_ATTEMPT_TRANSITION = "RG006"
+ATTEMPT_IDENTITY_CHANGED = "RG007"
+FENCE_DECREASED = "RG008"
+IMMUTABLE = "RG011"
+FINAL_STATE_CHANGED = "RG013"
+
 
 @pytest.fixture(scope="module")
 def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
@@ -130,7 +142,7 @@ def test_only_one_concurrent_intent_is_written(racer_pool: RacePool, running_rol
             for index in range(RACER_COUNT)
         ]
         outcomes = racer_pool.run_simultaneously(*actions)
-        assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"23505"})
+        assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {UNIQUE_VIOLATION})
         (in_flight_attempt,) = Attempt.objects.filter(rollback=running_rollback, state="in_flight")
         write_outcome(running_rollback, running_rollback.fence, in_flight_attempt.number, "not_sent")
 
@@ -155,15 +167,15 @@ def test_only_one_concurrent_success_is_recorded(racer_pool: RacePool, running_r
     ]
     outcomes = racer_pool.run_simultaneously(*actions)
     assert sum(map(bool, outcomes)) == 1
-    assert collect_error_codes(outcomes) <= {"RG006", "23505"}
+    assert collect_error_codes(outcomes) <= {INVALID_ATTEMPT_TRANSITION, UNIQUE_VIOLATION}
     outcomes = racer_pool.run_simultaneously(*(partial(succeed_again, 100 + index) for index in range(RACER_COUNT)))
-    assert collect_error_codes(outcomes) == {"23505"}
+    assert collect_error_codes(outcomes) == {UNIQUE_VIOLATION}
     assert not any(outcomes)
     assert Attempt.objects.filter(rollback=running_rollback, state="succeeded").count() == 1
 
 
 def test_outcome_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool, running_rollback: Rollback) -> None:
-    fence, outcome_counts = running_rollback.fence, {"before": 0, "refused": 0}
+    fence, outcome_counts = running_rollback.fence, {"committed": 0, "rejected": 0}
     for number in range(1, ROUNDS + 1):
         write_intent(running_rollback, fence, number)
         Rollback.objects.filter(pk=running_rollback.pk).update(lease_expires_at=None)
@@ -175,17 +187,18 @@ def test_outcome_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePoo
         new_fence, event = takeover.value
         assert new_fence == fence + 1
         if outcome:
-            assert get_commit_order(outcome.value) < get_commit_order(event), "a zombie wrote after the takeover"
-            outcome_counts["before"] += 1
+            assert get_commit_order(outcome.value) < get_commit_order(event), "a stale worker wrote after the takeover"
+            outcome_counts["committed"] += 1
         else:
-            assert outcome.error_code == "RG002"
+            assert outcome.error_code == STALE_FENCE
             write_outcome(running_rollback, new_fence, number, "not_sent")
-            outcome_counts["refused"] += 1
+            outcome_counts["rejected"] += 1
         fence = new_fence
+    # Both orderings must have occurred often enough for the test to be meaningful.
     assert min(outcome_counts.values()) >= ROUNDS // 4, outcome_counts
     states = dict(Attempt.objects.filter(rollback=running_rollback).values_list("number", "state"))
-    assert list(states.values()).count("rejected") == outcome_counts["before"]
-    assert list(states.values()).count("not_sent") == outcome_counts["refused"]
+    assert list(states.values()).count("rejected") == outcome_counts["committed"]
+    assert list(states.values()).count("not_sent") == outcome_counts["rejected"]
 
 
 def test_intent_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool, running_rollback: Rollback) -> None:
@@ -200,7 +213,7 @@ def test_intent_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool
             assert get_commit_order(outcome.value) < get_commit_order(event)
             write_outcome(running_rollback, new_fence, number, "not_sent")
         else:
-            assert outcome.error_code == "RG002"
+            assert outcome.error_code == STALE_FENCE
         fence = new_fence
 
 
@@ -213,9 +226,9 @@ def test_fence_is_monotonic_under_concurrent_writes(racer_pool: RacePool, runnin
     start = running_rollback.fence
     for number in range(FEW_ROUNDS):
         base = start + number * 10
-        fences = [base + (3 * index) % RACER_COUNT for index in range(RACER_COUNT)]
+        fences = [base + (3 * index) % RACER_COUNT for index in range(RACER_COUNT)]  # shuffled
         outcomes = racer_pool.run_simultaneously(*(partial(write, fence) for fence in fences))
-        assert collect_error_codes(outcomes) <= {"RG008"}
+        assert collect_error_codes(outcomes) <= {FENCE_DECREASED}
         committed_fences = [
             fence
             for _, fence in sorted(
@@ -237,7 +250,7 @@ def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any
         reason="Wait",
         environment=scenario.environment,
     )
-    outcome_counts = {"before": 0, "refused": 0}
+    outcome_counts = {"committed": 0, "rejected": 0}
     for number in range(1, ROUNDS + 1):
         outcome, freeze_outcome = racer_pool.run_interleaved(
             number,
@@ -248,10 +261,10 @@ def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any
         if outcome:
             assert get_commit_order(outcome.value) < (freeze_event.seq or 0), "an intent was committed after the freeze"
             write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
-            outcome_counts["before"] += 1
+            outcome_counts["committed"] += 1
         else:
-            assert outcome.error_code == "RG001"
-            outcome_counts["refused"] += 1
+            assert outcome.error_code == FROZEN
+            outcome_counts["rejected"] += 1
         lifting.lift(freeze_outcome.value, by=SYSTEM)
     assert min(outcome_counts.values()) >= ROUNDS // 4, outcome_counts
 
@@ -259,7 +272,7 @@ def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any
 def test_no_intent_is_written_after_a_cancellation(
     racer_pool: RacePool, scenario: Any, running_rollback: Rollback
 ) -> None:
-    outcome_counts = {"before": 0, "refused": 0}
+    outcome_counts = {"committed": 0, "rejected": 0}
     for number in range(1, ROUNDS // 3 + 1):
         outcome, cancel_outcome = racer_pool.run_interleaved(
             number,
@@ -274,10 +287,10 @@ def test_no_intent_is_written_after_a_cancellation(
                 "an intent was committed after the cancellation"
             )
             write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
-            outcome_counts["before"] += 1
+            outcome_counts["committed"] += 1
         else:
-            assert outcome.error_code == "RG003"
-            outcome_counts["refused"] += 1
+            assert outcome.error_code == WRONG_STATE
+            outcome_counts["rejected"] += 1
         force_update(running_rollback, state="running", cancel_requested=False)
     assert min(outcome_counts.values()) >= ROUNDS // 12, outcome_counts
 
@@ -292,7 +305,7 @@ def test_concurrent_intents_respect_step_order(racer_pool: RacePool, running_rol
             )
         )
         assert [bool(outcome) for outcome in outcomes] == [True, False, False, False, False]
-        assert collect_error_codes(outcomes) == {"RG004"}
+        assert collect_error_codes(outcomes) == {OUT_OF_ORDER}
         write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
 
 
@@ -307,14 +320,14 @@ def test_step_waits_for_previous_step_to_commit(racer_pool: RacePool, running_ro
     for number in range(1, FEW_ROUNDS * 3 + 1):
         outcome, step_outcome = racer_pool.run_interleaved(
             number,
-            partial(write_intent, running_rollback, running_rollback.fence, number, 2),
+            partial(write_intent, running_rollback, running_rollback.fence, number, position=2),
             partial(set_first_step_state, "succeeded"),
         )
         if outcome:
             assert get_commit_order(outcome.value) > get_commit_order(step_outcome.value)
             write_outcome(running_rollback, running_rollback.fence, number, "not_sent", position=2)
         else:
-            assert outcome.error_code == "RG004"
+            assert outcome.error_code == OUT_OF_ORDER
         set_first_step_state("running")
 
 
@@ -349,7 +362,12 @@ def test_attempt_identity_is_immutable_under_concurrent_writes(
         erase,
         *(partial(forge, **forgery) for forgery in forgeries),
     )
-    assert [outcome.error_code for outcome in outcomes] == ["", "RG011", "RG011", *["RG007"] * len(forgeries)]
+    assert [outcome.error_code for outcome in outcomes] == [
+        "",
+        IMMUTABLE,
+        IMMUTABLE,
+        *[ATTEMPT_IDENTITY_CHANGED] * len(forgeries),
+    ]
     attempt = Attempt.objects.get()
     assert attempt.state == "succeeded"
     assert {name: getattr(attempt, name) for name in identity} == identity
@@ -360,7 +378,7 @@ def test_first_final_state_is_permanent(racer_pool: RacePool, running_rollback: 
     outcomes = racer_pool.run_simultaneously(
         *(partial(force_update, running_rollback, state=state) for state in states)
     )
-    assert collect_error_codes(outcomes) == {"RG013"}
+    assert collect_error_codes(outcomes) == {FINAL_STATE_CHANGED}
     committed_states = [
         state
         for _, state in sorted(
@@ -369,34 +387,36 @@ def test_first_final_state_is_permanent(racer_pool: RacePool, running_rollback: 
             if outcome
         )
     ]
+    # In commit order, no other state follows the first final one.
     final_states = [state for state in committed_states if state in {"succeeded", "failed", "cancelled"}]
     running_rollback.refresh_from_db()
     assert set(final_states) == {running_rollback.state}
     assert set(committed_states[committed_states.index(running_rollback.state) :]) == {running_rollback.state}
+    # Later attempts to change the state all fail.
     for _ in range(FEW_ROUNDS):
         outcomes = racer_pool.run_simultaneously(
             *(partial(force_update, running_rollback, state=state) for state in set(states) - {running_rollback.state})
         )
-        assert collect_error_codes(outcomes) == {"RG013"}
+        assert collect_error_codes(outcomes) == {FINAL_STATE_CHANGED}
         assert not any(outcomes)
 
 
 class IntentCountingProxy(BaseHTTPRequestHandler):
     """Proxies requests to a simulator. Before each write request, counts the committed intents in Postgres."""
 
-    behind: str
-    database: str
+    upstream_base_url: str
+    dsn: str
     intent_counts: list[tuple[str, int]]
 
     def forward(self) -> None:
         if self.command != "GET":
-            with psycopg.connect(self.database) as db_connection:
+            with psycopg.connect(self.dsn) as db_connection:
                 count_row = db_connection.execute(
                     "SELECT count(*) FROM rollbacks_attempt WHERE state = 'in_flight'"
                 ).fetchone()
             self.intent_counts.append((self.path, count_row[0] if count_row else 0))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        upstream_url = urlsplit(self.behind)
+        upstream_url = urlsplit(self.upstream_base_url)
         upstream = HTTPConnection(upstream_url.hostname or "", upstream_url.port, timeout=10)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
         upstream.request(self.command, upstream_url.path + self.path, body, headers)
@@ -424,7 +444,7 @@ def hosting_proxy(scenario: Any) -> Iterator[type[IntentCountingProxy]]:
     params = connection.get_connection_params()
     dsn = psycopg.conninfo.make_conninfo(**{name: params[name] for name in CONNECTION_PARAMS if params.get(name)})
     handler_class = type(
-        "Watching", (IntentCountingProxy,), {"behind": hosting.base_url, "database": dsn, "intent_counts": []}
+        "HostingProxy", (IntentCountingProxy,), {"upstream_base_url": hosting.base_url, "dsn": dsn, "intent_counts": []}
     )
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler_class)
     Thread(target=server.serve_forever, daemon=True).start()

@@ -50,7 +50,7 @@ def test_replaced_credentials_do_not_trigger_fallback_playbook(blocked_rollback:
 
 def test_approver_can_continue_with_new_credentials(scenario: Scenario, blocked_rollback: Rollback) -> None:
     browser, step_url = sign_in(scenario.ava), f"/rollbacks/{blocked_rollback.pk}/steps/1/"
-    assert "Continue with the new credentials" in browser.get(step_url).content.decode()
+    assert "Continue with new credentials" in browser.get(step_url).content.decode()
     browser.post(f"{step_url}decision/", {"choice": "retry"})
     assert scenario.run(blocked_rollback).state == "succeeded"
 
