@@ -34,10 +34,10 @@ def test_review_lists_sign_in_methods_and_tokens(ada: Person, rae: Person) -> No
     assert entries_by_name["Ada Admin"].factors == ("authenticator app",)
     assert entries_by_name["Ada Admin"].last_sign_in is not None
     assert entries_by_name["Ada Admin"].remarks == []
-    assert entries_by_name["Rae Reliability"].remarks == ["Decides without a second factor"]
+    assert entries_by_name["Rae Reliability"].remarks == ["Privileged access without 2FA"]
     page = browser.get(REVIEW_PAGE_URL).content.decode()
     assert "pipeline" in page
-    assert "Decides without a second factor" in page
+    assert "Privileged access without 2FA" in page
 
 
 def test_review_query_count_does_not_grow_with_people(ada: Person, django_assert_max_num_queries: Any) -> None:
@@ -52,22 +52,25 @@ def test_csv_export_lists_everyone_and_is_audited(ada: Person, rae: Person) -> N
     rows = list(csv.DictReader(response.content.decode().splitlines()))
     assert [row["email"] for row in rows] == [ada.email, rae.email]
     assert "administer" in rows[0]["rights"]
-    assert Event.objects.get(kind="file.taken").text.startswith("Ada Admin took the file access-harbour-")
+    assert Event.objects.get(kind="file.taken").text.startswith("Ada Admin downloaded access-harbour-")
 
 
 def test_administrator_can_confirm_only_the_list_they_saw(ada: Person, rae: Person) -> None:
     browser = sign_in(ada)
     digest = listing.compute_digest(listing.list_access_entries(ada.organisation))
+    # A new token changes the list after Ada has loaded it, so her digest is stale.
     TokenFactory(person=rae)
     assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"seen": digest}).status_code == 409
     assert not AccessReview.objects.exists()
+    # Confirming the current list succeeds.
     digest = listing.compute_digest(listing.list_access_entries(ada.organisation))
     assert browser.post(f"{REVIEW_PAGE_URL}confirmations/", {"seen": digest}).status_code == 302
     review = AccessReview.objects.get()
     assert [entry["email"] for entry in review.people] == [ada.email, rae.email]
     assert Event.objects.get(kind="access.reviewed").actor == ada
+    # The page lists access changes made since the review.
     lifecycle.revoke_role(rae, Role.objects.get(organisation=ada.organisation, slug="reliability-partner"), by=ada)
-    assert "took the role Reliability Partner from Rae Reliability" in browser.get(REVIEW_PAGE_URL).content.decode()
+    assert "removed the Reliability Partner role from Rae Reliability" in browser.get(REVIEW_PAGE_URL).content.decode()
 
 
 def test_api_confirmation_requires_administrator(ada: Person, rae: Person) -> None:
@@ -97,6 +100,7 @@ def test_review_is_overdue_after_a_full_unconfirmed_quarter(db: None) -> None:
         )
         assert confirmation.get_review_status(organisation).is_confirmed
         assert "The access review is overdue." not in sign_in(admin).get("/people/").content.decode()
+    # Q3 was confirmed, so nothing is overdue; Q4 is not confirmed yet.
     with time_machine.travel(NOVEMBER):
         assert (
             confirmation.get_review_status(organisation).overdue_quarter,
@@ -109,20 +113,21 @@ def test_permission_change_invalidates_review_digest(ada: Person, rae: Person) -
     role = Role.objects.get(organisation=ada.organisation, slug="reliability-partner")
     changes.change_role(role, name=role.name, duties="", rights=["see"], by=ada)
     assert listing.compute_digest(listing.list_access_entries(ada.organisation)) != old_digest
-    with pytest.raises(ApplicationError, match="Nothing was confirmed"):
+    with pytest.raises(ApplicationError, match="the review was not confirmed"):
         confirmation.confirm(ada.organisation, reviewed_digest=old_digest, by=ada)
 
 
 def test_long_review_is_paginated_but_confirmed_as_a_whole(ada: Person) -> None:
+    # With Ada there are 22 users, sorted by name. A page holds 20.
     for number in range(21):
         PersonFactory(organisation=ada.organisation, name=f"Reader {number:02d}", roles=["stakeholder"])
     browser, api_client = sign_in(ada), Client(headers=TokenFactory(person=ada).header)
     html_page = browser.get(REVIEW_PAGE_URL)
     assert "Reader 18" in html_page.text
     assert "Reader 19" not in html_page.text
-    assert "all 22 people, on every page, need" in html_page.text
+    assert "all 22 users, across all pages, need" in html_page.text
     assert "Reader 20" in browser.get(REVIEW_PAGE_URL, {"page": 2}).text
-    assert "1 of 22 people" in browser.get(REVIEW_PAGE_URL, {"find": "without a second factor"}).text
+    assert "1 of 22 users" in browser.get(REVIEW_PAGE_URL, {"find": "without 2FA"}).text
 
     first_batch = api_client.get(REVIEW_API_URL, {"limit": 20}).json()
     second_batch = api_client.get(REVIEW_API_URL, {"after": first_batch["next"]}).json()

@@ -39,7 +39,7 @@ def assert_problem(response: Any, status: int, code: str) -> dict[str, Any]:
     return problem
 
 
-def test_a_person_is_added_listed_and_has_a_page(ada: Person) -> None:
+def test_created_person_is_listed_and_has_html_url(ada: Person) -> None:
     client = make_api_client(ada)
     response = post(client, NEW_PERSON)
     assert response.status_code == 201
@@ -127,10 +127,10 @@ def test_token_without_admin_scope_cannot_create_people(ada: Person) -> None:
 
 def test_token_scope_does_not_replace_permission(rae: Person) -> None:
     problem = assert_problem(post(make_api_client(rae), NEW_PERSON), 403, "forbidden")
-    assert problem["detail"].startswith("You do not have permission to manage people, services and connections.")
+    assert problem["detail"].startswith("You do not have permission to manage users, services and connections.")
 
 
-def test_a_service_token_reads_and_does_not_administer(team: Organisation, ada: Person) -> None:
+def test_service_token_can_read_but_not_administer(team: Organisation, ada: Person) -> None:
     _, secret = giving_tokens.create_token(team, person=None, name="pipeline", scopes=["write", "admin"], by=SYSTEM)
     client = Client(headers={"Authorization": f"Bearer {secret}"})
     assert client.get("/api/v1/people").status_code == 200
@@ -196,7 +196,7 @@ def test_malformed_json_returns_422(ada: Person, raw: bytes) -> None:
     assert response["Content-Type"] == "application/problem+json"
 
 
-def test_a_body_above_one_megabyte_is_too_large(ada: Person) -> None:
+def test_body_over_one_megabyte_returns_413(ada: Person) -> None:
     assert_problem(post(make_api_client(ada), b'{"name": "' + b"x" * 1_048_577 + b'"}'), 413, "too_large")
 
 
@@ -224,7 +224,7 @@ def test_arbitrary_query_never_causes_server_error(ada: Person, query: dict[str,
     assert response.status_code in {200, 422}
 
 
-def test_a_misspelt_parameter_is_named(ada: Person) -> None:
+def test_unknown_query_parameter_is_named_in_error(ada: Person) -> None:
     problem = assert_problem(make_api_client(ada).get("/api/v1/people?stat=open"), 422, "invalid")
     assert problem["field"] == "stat"
 
@@ -258,7 +258,7 @@ def test_unsupported_method_returns_405_problem(ada: Person, method: str) -> Non
     assert_problem(getattr(make_api_client(ada), method)("/api/v1/people"), 405, "method_not_allowed")
 
 
-def test_other_organisations_are_not_seen(ada: Person, mallory: Person) -> None:
+def test_people_list_excludes_other_organisations(ada: Person, mallory: Person) -> None:
     emails = [person["email"] for person in make_api_client(mallory).get("/api/v1/people").json()["items"]]
     assert emails == ["mallory@elsewhere.example"]
 
@@ -284,11 +284,13 @@ def test_in_flight_key_returns_409_and_abandoned_key_is_reclaimed(ada: Person) -
     client = make_api_client(ada)
     post(client, NEW_PERSON, **{"Idempotency-Key": "k1"})
     row = IdempotentResponse.objects.get()
+    # Without a stored response, the first request appears to be still in progress.
     IdempotentResponse.objects.update(status=None, body="")
     assert_problem(post(client, NEW_PERSON, **{"Idempotency-Key": "k1"}), 409, "in_flight")
+    # After 5 minutes the key counts as abandoned. The request runs again and finds that Kim already exists.
     IdempotentResponse.objects.filter(pk=row.pk).update(created_at=timezone.now() - timedelta(minutes=5))
     problem = assert_problem(post(client, NEW_PERSON, **{"Idempotency-Key": "k1"}), 422, "invalid")
-    assert "already here" in problem["detail"]
+    assert "has already been added" in problem["detail"]
 
 
 def test_rejected_request_releases_idempotency_key(ada: Person) -> None:

@@ -14,14 +14,14 @@ MINUTE = timedelta(minutes=1)
 
 
 def test_concurrent_attempts_are_all_counted(transactional_db: None) -> None:
-    with race_pool(8) as crowd:
-        outcomes = crowd.run_simultaneously(*[lambda: attempt_counter.increment("door", MINUTE)] * 8)
+    with race_pool(8) as pool:
+        outcomes = pool.run_simultaneously(*[lambda: attempt_counter.increment("login", MINUTE)] * 8)
     assert sorted(outcome.value for outcome in outcomes) == list(range(1, 9))
-    assert attempt_counter.get_count("door") == 8
+    assert attempt_counter.get_count("login") == 8
 
 
 def test_counter_resets_after_idle_period(db: None) -> None:
-    assert [attempt_counter.increment("door", MINUTE) for _ in range(2)] == [1, 2]
+    assert [attempt_counter.increment("login", MINUTE) for _ in range(2)] == [1, 2]
     with time_machine.travel(timezone.now() + MINUTE):
-        assert attempt_counter.get_count("door") == 0
-        assert attempt_counter.increment("door", MINUTE) == 1
+        assert attempt_counter.get_count("login") == 0
+        assert attempt_counter.increment("login", MINUTE) == 1

@@ -32,16 +32,16 @@ def code(request: pytest.FixtureRequest, rae: Person) -> Iterator[str]:
         yield get_totp_code(secret) if request.param == "totp" else recovery_codes[0]
 
 
-def start_login(service: Provider, **claims: object) -> Client:
-    """Return a browser that has returned from the identity provider and still needs its second factor."""
+def start_login(provider: Provider, **claims: object) -> Client:
+    """Start an SSO login with the session ID "laptop", and return the browser as it waits at the 2FA prompt."""
     browser = Client()
-    service.tamper_claims = lambda token: token.update(sid="laptop", **claims)
+    provider.tamper_claims = lambda token: token.update(sid="laptop", **claims)
     assert sign_in_with_sso(browser)["Location"] == MFA_URL
     return browser
 
 
-def send_logout(service: Provider, **claims: str) -> None:
-    assert Client().post(SIGN_OUT, {"logout_token": build_logout_token(service, **claims)}).status_code == 200
+def send_logout(provider: Provider, **claims: str) -> None:
+    assert Client().post(SIGN_OUT, {"logout_token": build_logout_token(provider, **claims)}).status_code == 200
 
 
 def is_signed_in(browser: Client) -> bool:
@@ -107,14 +107,16 @@ def test_logout_ends_a_session_completed_with_a_passkey(
 ) -> None:
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
     with localhost_site(settings) as url, open_page(url) as page:
+        # Register a passkey.
         sign_in_with_password(page, rae.email)
         page.goto("/profile/")
         page.get_by_role("button", name="Set up a passkey").click()
         page.get_by_label("Name").fill("Laptop")
-        page.get_by_role("button", name="Make the passkey").click()
+        page.get_by_role("button", name="Create passkey").click()
         expect(page.locator("[data-codes] li")).to_have_count(10)
         page.context.clear_cookies()
 
+        # Sign in with SSO and use the passkey as the second factor.
         oidc_provider.redirect_uris = {url + SSO_CALLBACK_PATH}
         oidc_provider.tamper_claims = lambda token: token.update(sid="laptop")
         page.goto(f"{LOGIN}?next=/profile/")
@@ -123,6 +125,7 @@ def test_logout_ends_a_session_completed_with_a_passkey(
         page.get_by_role("button", name="Use a passkey").click()
         page.wait_for_url(f"{url}/profile/")
 
+        # Only the logout token that names this session ends it.
         for sid, expected_path in (("phone", "/profile/"), ("laptop", LOGIN)):
             assert page.request.post(
                 url + SIGN_OUT, form={"logout_token": build_logout_token(oidc_provider, sid=sid)}

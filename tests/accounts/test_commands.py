@@ -52,6 +52,7 @@ def test_commands_create_organisation_person_and_working_token(monkeypatch: Any)
         "--scope",
         "approve",
     )
+    # Only the secret goes to stdout, so that scripts can capture it.
     assert stdout.count("\n") == 1
     assert "Kim" not in stdout
     assert "kim@harbour.example" in stderr
@@ -79,7 +80,7 @@ def test_role_option_accepts_multiple_values_before_or_after_email(team: Organis
     assert set(kim.roles.values_list("slug", flat=True)) == {"founder", "cto"}
 
 
-def test_a_token_without_scopes_only_reads(ada: Person) -> None:
+def test_token_scope_defaults_to_read(ada: Person) -> None:
     run_command("token", "create", "--user", ada.email, "--name", "ci")
     assert Token.objects.get().scopes == ["read"]
 
@@ -92,7 +93,7 @@ def test_prints_reset_link_when_no_password_is_given(team: Organisation) -> None
 INVALID_COMMANDS = [
     (
         ["organisation", "create", "harbour", "--name", "Again", "--admin", "x@harbour.example"],
-        "already an organisation",
+        "slug harbour already exists",
     ),
     (["organisation", "create", "a b", "--name", "Again", "--admin", "x@harbour.example"], "slug"),
     (["organisation", "create", "new", "--name", "New", "--admin", "nobody"], "email"),
@@ -102,10 +103,13 @@ INVALID_COMMANDS = [
     ),
     (["person", "create", "nobody", "--organisation", "harbour"], "email"),
     (["person", "create", "--organisation", "harbour", "--role", "founder"], "email"),
-    (["person", "create", "x@harbour.example", "--organisation", "nowhere"], "There are: harbour"),
+    (["person", "create", "x@harbour.example", "--organisation", "nowhere"], "Available organisations: harbour"),
     (["person", "create", "x@harbour.example", "--organisation", "harbour", "--role", "emperor"], "roles"),
-    (["token", "create", "--user", "nobody@harbour.example", "--name", "ci"], "no active person"),
-    (["token", "create", "--user", "ada@harbour.example", "--name", "ci", "--scope", "fly"], "no scope fly"),
+    (
+        ["token", "create", "--user", "nobody@harbour.example", "--name", "ci"],
+        "Active user nobody@harbour.example not found",
+    ),
+    (["token", "create", "--user", "ada@harbour.example", "--name", "ci", "--scope", "fly"], "unknown scope fly"),
     (
         ["token", "create", "--user", "ada@harbour.example", "--name", "ci", "--organisation", "nowhere"],
         "nowhere",
@@ -122,9 +126,9 @@ def test_invalid_arguments_raise_error_and_create_nothing(ada: Person, args: lis
     assert (Organisation.objects.count(), Person.objects.count(), Token.objects.count()) == (1, 1, 0)
 
 
-def test_a_weak_password_is_refused_before_anybody_is_added(ada: Person, monkeypatch: Any) -> None:
+def test_weak_password_is_rejected_and_no_person_is_added(ada: Person, monkeypatch: Any) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO("short\n"))
-    with pytest.raises(CommandError, match="Nobody was added"):
+    with pytest.raises(CommandError, match="No user was added"):
         run_command("person", "create", "kim@harbour.example", "--organisation", "harbour", "--password-stdin")
     assert Person.objects.count() == 1
 

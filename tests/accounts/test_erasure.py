@@ -31,7 +31,7 @@ def test_admin_erases_person_after_confirming_email(ada: Person, sam: Person) ->
     assert "Type sam@harbour.example" in rejected_response.content.decode()
     html = browser.post(f"{page}erasure/", {"confirm": " Sam@harbour.example "}, follow=True).content.decode()
     assert f"Erased person {str(sam.pk)[-6:]}" in html
-    assert "What they did stays, without their name" in html
+    assert "activity is retained without their name" in html
     assert "Sam" not in html + browser.get("/people/").content.decode()
     assert not User.objects.filter(email="sam@harbour.example").exists()
 
@@ -43,12 +43,11 @@ def test_api_erasure_is_irreversible(ada: Person, sam: Person) -> None:
     body = response.json()
     assert (body["erased"], body["active"], body["roles"]) == (True, False, [])
     repeat_response = client.post(f"/api/v1/people/{sam.pk}/erasure")
-    assert (repeat_response.status_code, "erased already" in repeat_response.json()["detail"]) == (409, True)
+    assert repeat_response.status_code == 409
+    assert "has already been erased" in repeat_response.json()["detail"]
     reactivation_response = client.post(f"/api/v1/people/{sam.pk}/reactivation")
-    assert (reactivation_response.status_code, "never comes back" in reactivation_response.json()["detail"]) == (
-        409,
-        True,
-    )
+    assert reactivation_response.status_code == 409
+    assert "cannot be reactivated" in reactivation_response.json()["detail"]
 
 
 def test_command_requires_confirmation_and_protects_last_admin(
@@ -57,16 +56,16 @@ def test_command_requires_confirmation_and_protects_last_admin(
     monkeypatch.setattr("builtins.input", lambda prompt_text: "no")
     with pytest.raises(CommandError, match="Nothing was changed"):
         call_command("person", "erase", sam.email, "--organisation=harbour")
-    with pytest.raises(CommandError, match="last administrator"):
+    with pytest.raises(CommandError, match="only administrator"):
         call_command("person", "erase", ada.email, "--organisation=harbour", "--yes")
     call_command("person", "erase", sam.email, "--organisation=harbour", "--yes")
-    assert "stands where their name was" in capsys.readouterr().out
+    assert "User erased. They now appear as" in capsys.readouterr().out
 
 
-def test_only_another_administrator_erases(ada: Person, rae: Person, sam: Person) -> None:
+def test_erasure_requires_another_administrator(ada: Person, rae: Person, sam: Person) -> None:
     with pytest.raises(ForbiddenError):
         erasure.erase(sam, by=rae)
-    with pytest.raises(ApplicationError, match="Nobody erases themselves"):
+    with pytest.raises(ApplicationError, match="You cannot erase your own account"):
         erasure.erase(ada, by=ada)
 
 
@@ -76,6 +75,7 @@ def test_erased_people_get_distinct_placeholders(team: Organisation, ada: Person
 
 
 def test_erasure_keeps_name_shared_with_another_person(team: Organisation, ada: Person) -> None:
+    """A shared name is redacted only where the erased person is known to be meant: as the actor of an event."""
     person, namesake = (
         PersonFactory(organisation=team, name="Kim Lee", email=f"kim{n}@harbour.example") for n in (1, 2)
     )
@@ -97,6 +97,7 @@ def test_erasure_keeps_name_shared_with_another_person(team: Organisation, ada: 
     ],
 )
 def test_name_is_redacted_from_free_text(ada: Person, name: str, text: str, expected_template: str) -> None:
+    # The email address is redacted in any letter case, but not as part of a longer address.
     person = PersonFactory(organisation=ada.organisation, name=name, email="x+y@harbour.example")
     event = record_note(ada, f"{text} X+Y@harbour.example not ax+y@harbour.example")
     erased = erasure.erase(person, by=SYSTEM)

@@ -49,8 +49,9 @@ def test_500_response_shows_logged_error_id_and_no_details(db: None, url: str, c
     assert b"ZeroDivision" not in response.content
 
 
+# SQLSTATE 53100 is disk_full and 08006 is connection_failure.
 @pytest.mark.parametrize(
-    ("sqlstate", "message"), [("53100", "disk of the database is full"), ("08006", "does not answer")]
+    ("sqlstate", "message"), [("53100", "database disk is full"), ("08006", "database is currently unavailable")]
 )
 @pytest.mark.parametrize("url", ["/people/", "/api/v1/people"])
 def test_disk_full_is_distinguished_from_database_outage(db: None, url: str, sqlstate: str, message: str) -> None:
@@ -67,7 +68,7 @@ def test_500_response_has_fallback_when_templates_fail(settings: Any) -> None:
     settings.TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "DIRS": []}]
     response = errors.server_error(RequestFactory().get("/people/"))
     assert response.status_code == 500
-    assert b"The portal made a mistake" in response.content
+    assert b"Internal server error" in response.content
 
 
 def test_only_race_errors_are_mapped_to_conflicts() -> None:
@@ -87,13 +88,14 @@ def test_only_race_errors_are_mapped_to_conflicts() -> None:
 
 
 def test_postgres_rule_violation_returns_409_with_its_message(db: None) -> None:
-    sql = "DO $$ BEGIN RAISE EXCEPTION 'A vote no longer counts.' USING ERRCODE = 'RG009'; END $$"
+    # RG009 is one of the custom SQLSTATEs that the portal's database triggers raise.
+    sql = "DO $$ BEGIN RAISE EXCEPTION 'The approval is no longer valid.' USING ERRCODE = 'RG009'; END $$"
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic(), connection.cursor() as cursor:
         cursor.execute(sql)
-    refusal = middleware.translate_write_conflict(exc_info.value)
-    assert refusal is not None
-    assert refusal.status == 409
-    assert refusal.message == "A vote no longer counts. Nothing was changed here; read it again."
+    conflict = middleware.translate_write_conflict(exc_info.value)
+    assert conflict is not None
+    assert conflict.status == 409
+    assert conflict.message == "The approval is no longer valid. Nothing was changed. Reload and try again."
 
 
 @pytest.mark.parametrize("url", ["/people/", "/api/v1/people"])
@@ -104,7 +106,7 @@ def test_database_outage_returns_503_and_reports_outcome_unknown(url: str) -> No
         response = errors.server_error(RequestFactory().get(url))
     assert response.status_code == 503
     assert response["Retry-After"] == "2"
-    assert b"Look whether the last change was kept" in response.content
+    assert b"Check whether your last change was saved" in response.content
     assert b"unexpectedly" not in response.content
 
 
@@ -112,20 +114,20 @@ def test_403_page_links_back_to_referer(rae: Person, sam: Person, settings: Any)
     page = f"{settings.BASE_URL}/people/{sam.pk}/"
     response = sign_in(rae).post(f"/people/{sam.pk}/deactivation/", headers={"Referer": page})
     assert response.status_code == 403
-    assert f'href="{page}">Reload the page' in response.content.decode()
+    assert f'href="{page}">Reload page' in response.content.decode()
 
 
 @pytest.mark.parametrize("page", ["", "https://evil.example/people/", "http://localhost:8000.evil.example/"])
 def test_403_page_ignores_external_referer(rae: Person, sam: Person, page: str) -> None:
     response = sign_in(rae).post(f"/people/{sam.pk}/deactivation/", headers={"Referer": page})
-    assert 'href="/">Open the overview' in response.content.decode()
+    assert 'href="/">Go to overview' in response.content.decode()
 
 
-def test_post_interrupted_by_login_reports_nothing_was_done(ada: Person, sam: Person) -> None:
+def test_post_interrupted_by_login_reports_action_not_performed(ada: Person, sam: Person) -> None:
     browser, action_url = Client(), f"/people/{sam.pk}/deactivation/"
     login_redirect = browser.post(action_url)
     signed_in = browser.post(login_redirect["Location"], {"login": ada.email, "password": PASSWORD, "next": action_url})
     response = browser.get(signed_in["Location"])
     assert response.status_code == 405
-    assert "Nothing was done" in response.content.decode()
-    assert 'href="../">Open the page' in response.content.decode()
+    assert "Action not performed" in response.content.decode()
+    assert 'href="../">Back to page' in response.content.decode()

@@ -59,7 +59,7 @@ def test_userinfo_cannot_verify_a_different_email() -> None:
     ("id_claims", "groups"),
     [
         ({"groups": ["a", "b"]}, {"a", "b"}),
-        ({}, set()),  # Okta and GitLab, for who is in none
+        ({}, set()),  # Okta and GitLab, for a user without groups
         (OVERAGE, None),
         ({"hasgroups": True}, None),
         ({**OVERAGE, "groups": ["a"]}, {"a"}),
@@ -79,19 +79,20 @@ def test_unverified_email_is_accepted_when_provider_is_trusted(
 
 
 def test_roles_are_kept_on_group_overage(ada: Person, rae: Person, oidc_provider: Provider) -> None:
+    """Entra omits the groups claim for a user with too many groups (an "overage"). That must not remove roles."""
     map_group(ada, "deciders", "incident-commander")
     oidc_provider.person.groups = ["deciders"]
     sign_in_with_sso()
 
-    def leave_out(id_claims: dict[str, Any]) -> None:
+    def simulate_overage(id_claims: dict[str, Any]) -> None:
         id_claims.pop("groups")
         id_claims.update(OVERAGE)
 
-    oidc_provider.tamper_claims = leave_out
+    oidc_provider.tamper_claims = simulate_overage
     sign_in_with_sso()
     assert get_role_slugs(rae) == {"reliability-partner", "incident-commander"}
     event = Event.objects.get(kind="group.not_told")
-    assert event.text.startswith("The sign-in service did not list the groups of Rae Reliability")
+    assert event.text.startswith("The identity provider omitted the groups for Rae Reliability")
     assert directory_groups.parse_group_claim(None) == frozenset()
 
 
@@ -116,7 +117,7 @@ def test_sso_only_user_can_enrol_passkey_right_after_sign_in(
     oidc_provider.tamper_claims = drop_auth_time
     browser = Client()
     sign_in_with_sso(browser)
-    assert b"Harbour ID does not ask again who you are" in browser.get("/profile/").content
+    assert b"Harbour ID does not support reauthentication" in browser.get("/profile/").content
     reauth_url = browser.post("/profile/tokens/", TOKEN)["Location"]
     assert b"Set up a passkey" in browser.get(reauth_url).content
     assert browser.post(PASSKEY).status_code == 200
@@ -151,11 +152,12 @@ def test_enrolment_requires_reauthentication_when_available(rae: Person, oidc_pr
     oidc_provider.tamper_claims = drop_auth_time
     browser = Client()
     sign_in_with_sso(browser)
-    assert browser.post(PASSKEY).status_code == 302  # the password is there
+    assert browser.post(PASSKEY).status_code == 302  # Rae can reauthenticate with her password
 
     remove_password(rae)
+    # Without a password she can still reauthenticate at the provider, which now sends auth_time.
     oidc_provider.tamper_claims, oidc_provider.obeys_prompt = (lambda id_claims: None), False
-    with time_machine.travel(time.time() + 360, tick=True):  # no longer the first time
+    with time_machine.travel(time.time() + 360, tick=True):  # past the 5-minute window after sign-in
         browser = Client()
         sign_in_with_sso(browser)
         assert browser.post(PASSKEY).status_code == 302
@@ -164,10 +166,10 @@ def test_enrolment_requires_reauthentication_when_available(rae: Person, oidc_pr
 # Back-channel logout
 
 
-def build_logout_token(service: Provider, **overrides: Any) -> str:
+def build_logout_token(provider: Provider, **overrides: Any) -> str:
     now = int(time.time())
     id_claims = {
-        "iss": service.issuer,
+        "iss": provider.issuer,
         "aud": CLIENT_ID,
         "iat": now,
         "exp": now + 120,
@@ -176,29 +178,30 @@ def build_logout_token(service: Provider, **overrides: Any) -> str:
         "events": {LOGOUT_EVENT: {}},
         **overrides,
     }
-    return jwt.encode(id_claims, service.key, "RS256", headers={"kid": KEY_ID})
+    return jwt.encode(id_claims, provider.key, "RS256", headers={"kid": KEY_ID})
 
 
 def test_backchannel_logout_ends_named_session_or_all(rae: Person, oidc_provider: Provider) -> None:
     phone, laptop, desk = Client(), Client(), sign_in(rae)
-    oidc_provider.tamper_claims = lambda id_claims: id_claims.update(sid="of the phone")
+    oidc_provider.tamper_claims = lambda id_claims: id_claims.update(sid="phone-session")
     sign_in_with_sso(phone)
-    oidc_provider.tamper_claims = lambda id_claims: id_claims.update(sid="of the laptop")
+    oidc_provider.tamper_claims = lambda id_claims: id_claims.update(sid="laptop-session")
     sign_in_with_sso(laptop)
 
     def signed_in() -> list[bool]:
         return [browser.get("/profile/").status_code == 200 for browser in (phone, laptop, desk)]
 
     assert (
-        Client().post(SIGN_OUT, {"logout_token": build_logout_token(oidc_provider, sid="of the phone")}).status_code
+        Client().post(SIGN_OUT, {"logout_token": build_logout_token(oidc_provider, sid="phone-session")}).status_code
         == 200
     )
     assert signed_in() == [False, True, True]
+    # Without a sid, the logout token ends all of the user's sessions.
     assert Client().post(SIGN_OUT, {"logout_token": build_logout_token(oidc_provider)}).status_code == 200
     assert signed_in() == [False, False, False]
     event = Event.objects.filter(kind="person.signed_out_by_service").first()
     assert event is not None
-    assert event.text == "Rae Reliability was signed out here, because Harbour ID did so."
+    assert event.text == "Rae Reliability was signed out by Harbour ID."
 
 
 @pytest.mark.parametrize("overrides", [{"nonce": "n"}, {"events": {}}, {"aud": "another"}, {"sub": "sub-other"}])
@@ -208,5 +211,6 @@ def test_invalid_or_unrelated_logout_token_keeps_session(
     browser = Client()
     sign_in_with_sso(browser)
     response = Client().post(SIGN_OUT, {"logout_token": build_logout_token(oidc_provider, **overrides)})
+    # A token for another user is valid but irrelevant. The other tokens are invalid.
     assert response.status_code == (200 if "sub" in overrides else 400)
     assert browser.get("/profile/").status_code == 200

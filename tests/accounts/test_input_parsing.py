@@ -16,8 +16,8 @@ from apps.accounts.parsing.durations import parse_duration
 from apps.accounts.parsing.name_lists import parse_emails, parse_identifiers, parse_names, split_lines
 from apps.accounts.parsing.phones import parse_phone, to_tel_url
 
-ANYTHING = st.text(max_size=60) | st.text("0123456789 -./:,hmsTZapr+()", max_size=30)
-EVENING = datetime(2026, 12, 23, 10, tzinfo=UTC)
+ARBITRARY_TEXT = st.text(max_size=60) | st.text("0123456789 -./:,hmsTZapr+()", max_size=30)
+EXPECTED_TIMESTAMP = datetime(2026, 12, 23, 10, tzinfo=UTC)
 
 
 @pytest.mark.parametrize(("raw_text", "minutes"), [
@@ -44,7 +44,7 @@ def test_parses_unambiguous_date_formats(raw_text: str) -> None:
 
 
 def test_ambiguous_date_is_rejected_unless_order_is_known() -> None:
-    with pytest.raises(ParseError, match=r"3 April or 4 March\. Write 2026-04-03 or 2026-03-04"):
+    with pytest.raises(ParseError, match=r"3 April or 4 March\. Enter 2026-04-03 or 2026-03-04"):
         parse_date("03/04/2026")
     assert parse_date("03/04/2026", DAY_FIRST) == date(2026, 4, 3)
     assert parse_date("03/04/2026", MONTH_FIRST) == date(2026, 3, 4)
@@ -55,13 +55,13 @@ def test_ambiguous_date_is_rejected_unless_order_is_known() -> None:
     "Wed Dec 23 2026 21:00:00 GMT+1100 (Australian Eastern Daylight Time)", "2026-12-23 at 10:00 a.m. UTC",
 ])  # fmt: skip
 def test_parses_timestamp_with_time_zone(raw_text: str) -> None:
-    assert parse_timestamp(raw_text) == EVENING
+    assert parse_timestamp(raw_text) == EXPECTED_TIMESTAMP
 
 
 @pytest.mark.parametrize(("raw_text", "hint"), [
     ("tomorrow 3pm", "2026-08-18T14:02:00Z"),
     ("2026-12-23 21:00 CST", r"-06:00 or .*\+08:00"),
-    ("2026-12-23 21:00 XYZ", r"offset, like \+11:00"),
+    ("2026-12-23 21:00 XYZ", r"offset, such as \+11:00"),
     ("2026-12-23 25:00", "2026-08-18T14:02:00Z"),
 ])  # fmt: skip
 def test_invalid_timestamp_is_rejected_with_hint(raw_text: str, hint: str) -> None:
@@ -75,7 +75,7 @@ def test_parses_inclusive_date_range() -> None:
     assert parse_date_range("2026-12-24, Christmas Eve") == ([date(2026, 12, 24)], "Christmas Eve")
     assert split_lines("- 2026-12-24 - Office closed") == ["2026-12-24 - Office closed"]
     assert parse_date_range("2026-12-24 - Office closed") == ([date(2026, 12, 24)], "Office closed")
-    with pytest.raises(ParseError, match="ends before it begins"):
+    with pytest.raises(ParseError, match="end date is before the start date"):
         parse_date_range("2027-01-02 - 2026-12-24")
 
 
@@ -93,7 +93,7 @@ def test_valid_phone_number_keeps_its_formatting(raw_text: str, tel_uri: str) ->
 
 @pytest.mark.parametrize("raw_text", ["call Bob", "12", "ask at reception", "+61 3 5550 1234 or +61 3 5550 9999"])
 def test_invalid_phone_number_is_rejected(raw_text: str) -> None:
-    with pytest.raises(ParseError, match="cannot be dialled"):
+    with pytest.raises(ParseError, match="not a valid phone number"):
         parse_phone(raw_text)
 
 
@@ -114,7 +114,7 @@ def test_extracts_emails_from_recipient_list() -> None:
 
 @seed(37)
 @settings(max_examples=300, deadline=None, database=None)
-@given(ANYTHING)
+@given(ARBITRARY_TEXT)
 def test_arbitrary_text_parses_or_raises_parse_error(text: str) -> None:
     parsers = [
         lambda raw_text: parse_duration("minutes", raw_text),
@@ -140,9 +140,11 @@ def test_arbitrary_text_parses_or_raises_parse_error(text: str) -> None:
     st.sampled_from(["%H:%M:%S", "%I:%M:%S %p"]),
     st.integers(-12 * 4, 14 * 4),
 )
-def test_timestamp_round_trip(timestamp: datetime, date_format: str, time_format: str, quarters: int) -> None:
-    utc_offset = timedelta(minutes=15 * quarters)
-    offset = f"{'-' if quarters < 0 else '+'}{abs(utc_offset) // timedelta(hours=1):02}:{abs(quarters) % 4 * 15:02}"
+def test_timestamp_round_trip(timestamp: datetime, date_format: str, time_format: str, quarter_hours: int) -> None:
+    utc_offset = timedelta(minutes=15 * quarter_hours)
+    sign = "-" if quarter_hours < 0 else "+"
+    hours, quarters = divmod(abs(quarter_hours), 4)
+    offset = f"{sign}{hours:02}:{quarters * 15:02}"
     parsed = parse_timestamp(f"{timestamp:{date_format} {time_format}} {offset}")
     assert parsed == timestamp.replace(microsecond=0, tzinfo=UTC) - utc_offset
 

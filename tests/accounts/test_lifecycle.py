@@ -15,14 +15,14 @@ from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, TokenFactory
 
 
-def test_a_new_organisation_has_every_standard_role_with_a_group(team: Organisation) -> None:
+def test_new_organisation_has_all_standard_roles_with_groups(team: Organisation) -> None:
     roles = Role.objects.filter(organisation=team)
     assert {role.slug for role in roles} == {standard.slug for standard in STANDARD_ROLES}
     assert all(role.group for role in roles)
 
 
 def test_slug_is_unique_case_insensitively(team: Organisation) -> None:
-    with pytest.raises(InvalidInputError, match="already an organisation"):
+    with pytest.raises(InvalidInputError, match="already exists"):
         lifecycle.create_organisation("Harbour", name="Again", by=SYSTEM)
 
 
@@ -36,7 +36,7 @@ def test_invalid_slug_raises_field_error(db: None, slug: str) -> None:
 def test_adding_person_is_audited(ada: Person, team: Organisation) -> None:
     lifecycle.add_person(team, email=" Kim@Harbour.Example ", name="Kim", roles=["founder"], by=ada)
     event_texts = list(Event.objects.filter(actor=ada).order_by("pk").values_list("text", flat=True))
-    assert event_texts == ["Ada Admin added Kim (kim@harbour.example).", "Ada Admin gave Kim the role Founder."]
+    assert event_texts == ["Ada Admin added Kim (kim@harbour.example).", "Ada Admin assigned the Founder role to Kim."]
 
 
 def test_existing_account_is_reused_without_changing_password(mallory: Person, team: Organisation) -> None:
@@ -44,11 +44,11 @@ def test_existing_account_is_reused_without_changing_password(mallory: Person, t
     person = lifecycle.add_person(team, email=mallory.email, by=SYSTEM, password="taken over")
     assert person.user == mallory.user
     assert User.objects.get(email=mallory.email).password == password_hash
-    assert person.name == "mallory"
+    assert person.name == "mallory"  # derived from the email, not copied from the other organisation
 
 
 def test_duplicate_email_is_rejected(ada: Person, team: Organisation) -> None:
-    with pytest.raises(InvalidInputError, match="already here"):
+    with pytest.raises(InvalidInputError, match="has already been added"):
         lifecycle.add_person(team, email="ADA@harbour.example", by=ada)
 
 
@@ -60,7 +60,7 @@ def test_unknown_role_is_rejected_and_no_person_is_created(ada: Person, team: Or
     assert not User.objects.filter(email="kim@harbour.example").exists()
 
 
-def test_only_an_administrator_changes_people(rae: Person, sam: Person, mallory: Person, team: Organisation) -> None:
+def test_only_administrator_can_manage_people(rae: Person, sam: Person, mallory: Person, team: Organisation) -> None:
     founder = Role.objects.get(organisation=team, slug="founder")
     for actor in (rae, sam, mallory):
         with pytest.raises(ForbiddenError):
@@ -71,7 +71,7 @@ def test_only_an_administrator_changes_people(rae: Person, sam: Person, mallory:
             lifecycle.deactivate_person(sam, by=actor)
 
 
-def test_a_role_of_another_organisation_cannot_be_given(ada: Person, sam: Person) -> None:
+def test_role_of_another_organisation_cannot_be_assigned(ada: Person, sam: Person) -> None:
     foreign = Role.objects.get(organisation=OrganisationFactory(), slug="founder")
     with pytest.raises(InvalidInputError) as exc_info:
         lifecycle.assign_role(sam, foreign, by=ada)
@@ -95,9 +95,9 @@ def test_assigning_role_twice_records_one_event(ada: Person, sam: Person, team: 
 
 def test_last_admin_cannot_be_removed(ada: Person, team: Organisation) -> None:
     admin = Role.objects.get(organisation=team, slug="admin")
-    with pytest.raises(ApplicationError, match="last administrator"):
+    with pytest.raises(ApplicationError, match="only administrator"):
         lifecycle.revoke_role(ada, admin, by=ada)
-    with pytest.raises(ApplicationError, match="last administrator"):
+    with pytest.raises(ApplicationError, match="only administrator"):
         lifecycle.deactivate_person(ada, by=ada)
     assert may(Person.objects.get(pk=ada.pk), ADMINISTER)
 

@@ -24,7 +24,7 @@ def get_page(query: str = "", rows: list[str] = ROWS, **kwargs: Any) -> ListPage
     )
 
 
-def test_a_short_list_has_neither_pages_nor_a_search() -> None:
+def test_short_list_has_no_pagination_or_search() -> None:
     short = get_page(rows=ROWS[:20])
     assert (len(short), short.is_long, short.previous_url, short.next_url) == (20, False, "", "")
     assert short.count_label == "20 services"
@@ -56,8 +56,8 @@ def test_empty_result_shows_escaped_query_and_total() -> None:
     page = get_page("?find=<b>zebra</b>")
     html = render_to_string("parts/_none_fit.html", {"page": page, "searched_fields": "name"})
     assert not page
-    assert "No service fits “&lt;b&gt;zebra&lt;/b&gt;”" in html
-    assert "60 services, by name" in html
+    assert "No service matches “&lt;b&gt;zebra&lt;/b&gt;”" in html
+    assert "60 services by name" in html
 
 
 def test_at_parameter_opens_page_containing_row() -> None:
@@ -96,5 +96,5 @@ def test_queryset_search_matches_all_words(db: None) -> None:
 def test_cursor_paginated_list_has_no_total() -> None:
     page = ListPage(["a"], next_url="?after=x")
     assert page.range_label == "1 shown"
-    assert "Show earlier" in render_to_string("parts/_pagination.html", {"page": page})
+    assert "Show older" in render_to_string("parts/_pagination.html", {"page": page})
     assert render_to_string("parts/_pagination.html", {"page": SimpleNamespace()}).strip() == ""

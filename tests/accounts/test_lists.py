@@ -73,7 +73,7 @@ def test_preamble_above_header_is_skipped(head: str) -> None:
 def test_columns_come_in_any_order_and_language() -> None:
     parsed = parse_table("Abteilung;Full Name [Required];E-Mail Adresse\nIT;Ann;ann@example.com\n", COLUMNS)
     assert parsed.rows[0].cells == {"name": "Ann", "email": "ann@example.com"}
-    assert parsed.notes == ("Not used: Abteilung.",)
+    assert parsed.notes == ("Ignored columns: Abteilung.",)
 
 
 def test_markdown_code_fences_are_stripped() -> None:
@@ -86,9 +86,9 @@ def test_markdown_code_fences_are_stripped() -> None:
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("name,note\nAnn,x", "no column Email"),
-        ("a,b,c,d\n1,2,3,4", "first row does not name the columns"),
-        ('email,name\nann@example.com,"Ann\nbob@example.com,Bob', "line 2 a quotation mark"),
+        ("name,note\nAnn,x", "Missing required columns: Email"),
+        ("a,b,c,d\n1,2,3,4", "No header row found"),
+        ('email,name\nann@example.com,"Ann\nbob@example.com,Bob', "Line 2 has an unclosed or misplaced quotation mark"),
     ],
 )
 def test_invalid_table_is_rejected_with_reason(text: str, reason: str) -> None:
@@ -102,7 +102,7 @@ def test_row_with_extra_cells_is_flagged() -> None:
 
 
 def test_workbooks_and_oversized_files_are_rejected() -> None:
-    with pytest.raises(ParseError, match="Save it as CSV"):
+    with pytest.raises(ParseError, match="Spreadsheet files are not supported"):
         decode_content(b"PK\x03\x04 a workbook")
     with pytest.raises(ParseError, match="512 KB"):
         decode_content(b"a" * 600_000)
@@ -149,16 +149,18 @@ def test_calendar_accepts_only_all_day_events() -> None:
         "until": "2031-01-01",
         "name": "Christmas, and a very long name that goes on in the next line",
     }
-    assert "time of the day" in meeting.error
+    assert "Only all-day events" in meeting.error
 
 
 def test_yearly_recurrence_is_expanded() -> None:
     text = "BEGIN:VCALENDAR\nBEGIN:VEVENT\nDTSTART:20200229\nRRULE:FREQ=YEARLY\nSUMMARY:Leap\nEND:VEVENT"
+    # Only 2028 is a leap year within the imported range.
     assert [row.cells["day"] for row in parse_calendar(text, date(2026, 1, 1)).rows] == ["2028-02-29"]
 
 
 def test_people_import_is_previewed_then_confirmed(team: Organisation, ada: Person) -> None:
     browser = sign_in(ada)
+    # Ann is new, Ada is already a member, and Bob has an unknown role.
     text = (
         "Vorname;Nachname;E-Mail;Rolle;Telefon\n"
         "Ann;Lee;Ann@Example.com;Stakeholder;(02) 9876 5432\n"
@@ -166,14 +168,14 @@ def test_people_import_is_previewed_then_confirmed(team: Organisation, ada: Pers
         "Bob;;bob@example.com;Wizard;\n"
     )
     html = compact_html(browser.post("/people/list/", {"text": text, "deed": "look"}))
-    assert "1 person would be added" in html
-    assert "There is no role “Wizard” here" in html
+    assert "1 user will be added" in html
+    assert "Role “Wizard” not found" in html
     assert Person.objects.filter(organisation=team).count() == 1
     preview_token = html.partition('name="seen" value="')[2].partition('"')[0]
     changed = browser.post(
         "/people/list/", {"text": text + "x;y;z@example.com;;", "deed": "keep", "seen": preview_token}
     )
-    assert "2 people would be added" in compact_html(changed)  # a changed list is previewed again
+    assert "2 users will be added" in compact_html(changed)  # a changed list is previewed again
     assert browser.post("/people/list/", {"text": text, "deed": "keep", "seen": preview_token}).status_code == 302
     ann = Person.objects.get(email="ann@example.com")
     assert (ann.name, ann.phone, [role.name for role in ann.roles.all()]) == (
@@ -209,11 +211,12 @@ def test_api_import_reports_row_errors_and_is_atomic(team: Organisation, ada: Pe
 
 
 def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory: Person) -> None:
+    # Values that start with "+" or "=" are escaped on export to prevent CSV injection.
     Person.objects.filter(pk=ada.pk).update(phone="+61 3 5550 1234", name="=Ada")
     for url in ("/people/list/?format=csv", "/people/access/?format=csv"):
         file = sign_in(ada).get(url).content
         preview = build_preview(PEOPLE_IMPORTER, ImportContext(team, ada), file)
-        assert [row.entry.skip_reason for row in preview.skipped_rows if row.entry] == ["Is here already."]
+        assert [row.entry.skip_reason for row in preview.skipped_rows if row.entry] == ["Already a member."]
         assert (preview.new_rows, preview.invalid_rows) == ([], [])
         foreign_preview = build_preview(PEOPLE_IMPORTER, ImportContext(mallory.organisation, mallory), file)
         assert [row.entry.value["name"] for row in foreign_preview.new_rows if row.entry] == ["=Ada"]
@@ -221,12 +224,14 @@ def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory
 
 def test_holidays_import_from_calendar_or_csv(team: Organisation, ada: Person) -> None:
     client, next_year = make_api_client(ada), timezone.localdate().year + 1
+    # CALENDAR has a nine-day event and a timed event, which cannot be imported.
     response = client.post("/api/v1/business-days/list?partly=true", CALENDAR, content_type="text/calendar")
     assert (response.status_code, len(response.json()["unreadable"])) == (200, 1)
     assert Holiday.objects.filter(organisation=team).count() == 9
+    # The first date is ambiguous; the second is already in the calendar.
     table = f"Datum;Feiertag\n03/04/{next_year};Party\n24.12.2030;Christmas Eve\n"
-    unclear = build_preview(HOLIDAY_IMPORTER, ImportContext(team, ada), table.encode())
-    assert (unclear.has_ambiguous_dates, len(unclear.skipped_rows), len(unclear.invalid_rows)) == (True, 1, 1)
+    preview = build_preview(HOLIDAY_IMPORTER, ImportContext(team, ada), table.encode())
+    assert (preview.has_ambiguous_dates, len(preview.skipped_rows), len(preview.invalid_rows)) == (True, 1, 1)
     client.post("/api/v1/business-days/list?dates=day", table, content_type="text/csv")
     assert Holiday.objects.get(name="Party").day == date(next_year, 4, 3)
     assert Holiday.objects.filter(organisation=team).count() == 10
@@ -239,12 +244,12 @@ def test_date_order_is_inferred_from_unambiguous_row(team: Organisation, ada: Pe
         "2029-04-03 Party",
         "2029-12-24 Christmas Eve",
     ]
-    assert "the day comes first" in preview.notes[0]
-    assert "spreadsheet's number" in preview.invalid_rows[0].error
+    assert "Date format detected from the data: day first" in preview.notes[0]
+    assert "spreadsheet date serial number" in preview.invalid_rows[0].error
 
 
 def test_past_holiday_is_skipped(team: Organisation, ada: Person) -> None:
     past_day = timezone.localdate() - timedelta(days=3)
     (row,) = build_preview(HOLIDAY_IMPORTER, ImportContext(team, ada), f"{past_day} Party".encode()).skipped_rows
     assert row.entry
-    assert row.entry.skip_reason == "Is over."
+    assert row.entry.skip_reason == "Date is in the past."

@@ -50,12 +50,15 @@ def test_existing_user_joins_only_after_accepting(kim: Person, invited: Person) 
     browser = sign_in(kim)
     assert get_active_org_name(browser) == "Zebra"
     inviting_org = invited.organisation
-    assert f"{inviting_org.name} invites you" in browser.get("/").content.decode()
+    assert f"Invitation to join {inviting_org.name}" in browser.get("/").content.decode()
+    # Kim cannot switch to the organisation before accepting.
     browser.post("/profile/organisation/", {"organisation": str(inviting_org.pk)})
     assert get_active_org_name(browser) == "Zebra"
+    # Accepting grants the role but does not switch organisations.
     browser.post(f"/invitations/{invited.pk}/acceptance/")
     assert may(Person.objects.get(pk=invited.pk), APPROVE)
     assert get_active_org_name(browser) == "Zebra"
+    # Now she can switch, and the next sign-in remembers her choice.
     browser.post("/profile/organisation/", {"organisation": str(inviting_org.pk)})
     assert get_active_org_name(browser) == inviting_org.name
     assert get_active_org_name(sign_in(kim)) == inviting_org.name
@@ -64,8 +67,10 @@ def test_existing_user_joins_only_after_accepting(kim: Person, invited: Person) 
 
 def test_declined_invitation_cannot_be_accepted_until_reinvited(ada: Person, kim: Person, invited: Person) -> None:
     browser = sign_in(kim)
+    # Kim declines.
     browser.post(f"/invitations/{invited.pk}/refusal/")
     assert browser.post(f"/invitations/{invited.pk}/acceptance/").status_code == 404
+    # Ada invites her again, then revokes the invitation.
     sign_in(ada).post(f"/people/{invited.pk}/reactivation/")
     invited.refresh_from_db()
     assert (invited.active, invited.membership) == (False, Membership.INVITED)
@@ -97,7 +102,7 @@ def test_cannot_accept_another_users_invitation(rae: Person, invited: Person) ->
 def test_inviter_cannot_view_or_change_invitee_account(ada: Person, invited: Person) -> None:
     browser = sign_in(ada)
     page = browser.get(f"/people/{invited.pk}/").content.decode()
-    assert "Second factor" not in page
+    assert "2FA methods" not in page
     assert "<dt>Password" not in page
     assert b"has not accepted" in browser.post(f"/people/{invited.pk}/factors/removal/").content
 
@@ -108,12 +113,13 @@ def test_user_without_membership_sees_only_invitations(kim: Person, invited: Per
     browser.post("/accounts/login/", {"login": kim.email, "password": PASSWORD})
     for path in ("/", "/people/", "/profile/"):
         assert browser.get(path)["Location"] == "/invitations/"
-    assert b"invites you" in browser.get("/invitations/").content
+    assert b"You have been invited as" in browser.get("/invitations/").content
     browser.post(f"/invitations/{invited.pk}/acceptance/")
     assert get_active_org_name(browser) == invited.organisation.name
 
 
 def test_new_account_invited_twice_must_accept_both(team: Organisation, ada: Person, mallory: Person) -> None:
+    """Setting a password does not accept an invitation when several are pending."""
     for admin in (ada, PersonFactory(organisation=mallory.organisation, roles=["admin"])):
         lifecycle.add_person(admin.organisation, email="new@example.com", by=admin)
     memberships = Person.objects.filter(email="new@example.com")
@@ -136,7 +142,7 @@ def test_system_actor_adds_person_without_invitation(team: Organisation, kim: Pe
     assert lifecycle.add_person(team, email=kim.email, by=SYSTEM).active
 
 
-# Tabs ---------------------------------------------------------------------------------------------------------------
+# Multiple browser tabs
 @pytest.fixture
 def second_org(ada: Person) -> Any:
     """Ada administers two organisations; returns the other one."""
@@ -157,20 +163,18 @@ def test_form_submits_to_organisation_it_was_opened_in(ada: Person, second_org: 
     assert get_active_org_name(browser) == "Other"
     response = browser.post("/people/additions/", {**hidden_fields, "email": "x@example.com", "name": "X"}, follow=True)
     assert Person.objects.get(email="x@example.com").organisation_id == ada.organisation_id
-    assert f"You are in {ada.organisation.name} again" in response.content.decode()
+    assert f"Switched to {ada.organisation.name}, the organisation this form belongs to" in response.content.decode()
 
 
-def test_a_form_without_an_organisation_is_refused_where_there_are_several(
-    ada: Person, second_org: Organisation
-) -> None:
+def test_form_without_organisation_is_rejected_for_multi_org_user(ada: Person, second_org: Organisation) -> None:
     browser = sign_in(ada)
     response = browser.post("/people/additions/", {"email": "x@example.com", "name": "X"})
     assert response.status_code == 409
-    assert "which of your organisations" in response.content.decode()
+    assert "Could not determine which organisation" in response.content.decode()
     assert not Person.objects.filter(email="x@example.com").exists()
 
 
-def test_a_form_of_an_organisation_that_one_has_left_is_refused(ada: Person, second_org: Organisation) -> None:
+def test_form_of_former_organisation_is_rejected(ada: Person, second_org: Organisation) -> None:
     browser = sign_in(ada)
     browser.post("/profile/organisation/", {"organisation": str(second_org.pk)})
     hidden_fields = parse_hidden_fields(browser.get("/people/new/").content)
@@ -187,4 +191,5 @@ def test_organisation_header_overrides_session_for_one_request(ada: Person, seco
     assert browser.get(page).status_code == 404
     assert browser.get(page, headers={"X-Organisation": str(ada.organisation_id)}).status_code == 200
     assert get_active_org_name(browser) == "Other"
+    # An ID that is not one of the user's organisations returns 404.
     assert browser.get("/people/", headers={"X-Organisation": str(ada.pk)}).status_code == 404

@@ -43,9 +43,9 @@ def test_handover_stays_at_local_time_across_dst(timestamp: datetime, number: in
 )
 @example("Europe/Berlin", time(2, 30), 1, 24 * 299 + 1.1)  # 02:06 for the second time, after a hand-over at 02:30
 def test_shift_contains_timestamp_across_dst(zone: str, start_time: time, days: int, hours: float) -> None:
-    rhythm = ShiftPattern(date(2026, 1, 1), start_time.replace(second=0, microsecond=0), days, ZoneInfo(zone))
+    pattern = ShiftPattern(date(2026, 1, 1), start_time.replace(second=0, microsecond=0), days, ZoneInfo(zone))
     timestamp = datetime(2025, 12, 30, tzinfo=UTC) + timedelta(hours=hours)
-    shift = get_shift_at(rhythm, timestamp)
+    shift = get_shift_at(pattern, timestamp)
     assert shift.starts_at.timestamp() <= timestamp.timestamp() < shift.ends_at.timestamp()
 
 
@@ -61,6 +61,7 @@ def beth(team: Organisation) -> Person:
 
 @pytest.fixture
 def rotation(team: Organisation, ada: Person, theo: Person, beth: Person):
+    """A weekly primary schedule that starts today: Theo is on call and Beth is next."""
     role = Role.objects.get(organisation=team, slug="on-call-engineer")
     today = timezone.now().astimezone(ZoneInfo(team.time_zone)).date()
     fields = {"people": [theo, beth], "role": role, "first_day": today, "hands_over_at": time(0)}
@@ -68,15 +69,13 @@ def rotation(team: Organisation, ada: Person, theo: Person, beth: Person):
 
 
 def test_only_on_call_person_is_paged(team, rotation, theo, beth) -> None:
-    recipients = schedule.get_role_contacts(team.pk, ["on-call-engineer", "admin"])
-    assert recipients["on-call-engineer"] == ([theo], True)
-    assert [person.name for person in recipients["admin"].people] == ["Ada Admin"]
-    assert set(
-        schedule.get_role_contacts(team.pk, ["on-call-engineer"], excluded_person_id=theo.pk)["on-call-engineer"].people
-    ) == {
-        theo,
-        beth,
-    }
+    contacts = schedule.get_role_contacts(team.pk, ["on-call-engineer", "admin"])
+    assert contacts["on-call-engineer"] == ([theo], True)  # (people, from_rotation)
+    assert [person.name for person in contacts["admin"].people] == ["Ada Admin"]
+
+    # If the on-call user is excluded, the contacts fall back to all members of the role.
+    fallback = schedule.get_role_contacts(team.pk, ["on-call-engineer"], excluded_person_id=theo.pk)
+    assert set(fallback["on-call-engineer"].people) == {theo, beth}
 
 
 def test_override_applies_and_deactivated_person_is_skipped(team, ada, rotation, theo, beth) -> None:
@@ -92,6 +91,7 @@ def test_override_applies_and_deactivated_person_is_skipped(team, ada, rotation,
 
 
 def test_override_and_rotation_changes_are_restricted(team, rotation, rae, theo) -> None:
+    """Members of a schedule can add overrides of up to 60 days, but cannot edit the schedule. Rae is not a member."""
     now = timezone.now()
     fields = {"person": rae, "starts_at": now, "ends_at": now + timedelta(hours=1)}
     with pytest.raises(ForbiddenError):
@@ -106,7 +106,7 @@ def test_override_more_than_a_year_ahead_is_rejected(team, rotation, theo, beth)
     form_data = {"person": beth.pk, "starts_at": "9999-12-31T09:00", "ends_at": "9999-12-31T17:00"}
     page = sign_in(theo).post("/people/on-call/primary/covers/", form_data)
     assert page.status_code == 422
-    assert "more than a year ahead" in page.content.decode()
+    assert "must be within the next year" in page.content.decode()
 
 
 def test_rotation_set_in_form_is_returned_by_api(team, ada, theo, beth) -> None:
@@ -115,7 +115,7 @@ def test_rotation_set_in_form_is_returned_by_api(team, ada, theo, beth) -> None:
     form_data = {"person_0": theo.pk, "person_1": beth.pk, "role": role.pk, "days": 1, "hands_over_at": "09:00"}
     assert browser.post("/people/on-call/primary/", form_data)["Location"] == "/people/on-call/"
     page = browser.get("/people/on-call/").content.decode()
-    assert "Nobody takes turns here yet" in page  # for the second and the manager
+    assert "No on-call schedule" in page  # for the secondary and manager duties
     assert "Next: " in page
     (shift,) = make_api_client(ada, "read").get("/api/v1/on-call").json()["items"]
     assert {shift["person"]["name"], shift["next"][0]["person"]["name"]} == {"Theo", "Beth"}

@@ -34,18 +34,18 @@ def test_first_admin_completes_onboarding_in_browser(
         connect_production(page, provider_simulators)
         invite_an_approver(page)
         declare_and_resolve(page)
-        sign_out_and_choose_a_new_password(page, url)
+        sign_out_and_reset_password(page, url)
         set_invitee_password(people)
         assert people.page_errors == []
 
 
 def create_organisation(page: Page) -> None:
     page.get_by_label("Organisation").fill("Northwind")
-    page.get_by_label("Short name").fill("northwind")
+    page.get_by_label("Slug").fill("northwind")
     page.get_by_label("Your name").fill("Ida Berg")
     page.get_by_label("Email").fill(ADMIN)
     page.get_by_label("Password").first.fill(PASSWORD)
-    page.get_by_role("button", name="Create the organisation").click()
+    page.get_by_role("button", name="Create organisation").click()
     expect(page.locator(".shell-bar")).to_contain_text("Northwind")
     assert fits_viewport_width(page)
 
@@ -55,20 +55,20 @@ def open_nav_section(page: Page, name: str) -> None:
     expect(page.locator('.shell-nav [aria-current="page"]')).to_have_text(name)
 
 
-def connect_production(page: Page, outside: Any) -> None:
+def connect_production(page: Page, simulators: Any) -> None:
     """Connect Vercel: a wrong token is rejected, and a valid one discovers the project and its releases."""
-    provider_info = outside.describe()["vercel"]
-    page.get_by_label("Where it runs").select_option("Vercel")
+    provider_info = simulators.describe()["vercel"]
+    page.get_by_role("combobox", name="Hosting provider").select_option("Vercel")
     page.get_by_label("Access token").first.fill("wrong")
-    page.get_by_text("It has an address of its own").first.click()
-    page.get_by_label("Address").first.fill(provider_info["base_url"])
-    page.get_by_role("button", name="Find what it reaches").first.click()
+    page.get_by_text("Custom API URL").first.click()
+    page.get_by_label("API URL").first.fill(provider_info["base_url"])
+    page.get_by_role("button", name="Load resources").first.click()
     expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
     page.get_by_label("Access token").first.fill(provider_info["credentials"]["token"])
-    page.get_by_role("button", name="Find what it reaches").first.click()
+    page.get_by_role("button", name="Load resources").first.click()
     expect(page.get_by_role("radio", name=re.compile("portal"))).to_be_checked()
-    page.get_by_role("button", name="This is production").click()
-    page.get_by_role("button", name="These worked").click()
+    page.get_by_role("button", name="Connect as production").click()
+    page.get_by_role("button", name="Mark as known good").click()
     expect(page.locator("main")).to_contain_text("v2.31.0 is live")
     assert fits_viewport_width(page)
 
@@ -76,31 +76,31 @@ def connect_production(page: Page, outside: Any) -> None:
 def invite_an_approver(page: Page) -> None:
     page.get_by_label("Email").fill("tor@northwind.example")
     page.get_by_label("Name").fill("Tor Lund")
-    page.get_by_role("button", name="Invite").click()
-    expect(page.locator("main")).to_contain_text("Invited: counts once they accept")
+    page.get_by_role("button", name="Invite approver").click()
+    expect(page.locator("main")).to_contain_text("Invitation pending")
 
 
 def declare_and_resolve(page: Page) -> None:
     open_nav_section(page, "Overview")
-    page.get_by_role("link", name=re.compile("^Declare an incident")).first.click()
-    page.get_by_label("What is broken").fill("Nobody can pay")
+    page.get_by_role("link", name=re.compile("^Declare incident")).first.click()
+    page.get_by_label("Title", exact=True).fill("Payments are failing")
     page.get_by_label("Severity", exact=True).select_option("P1")
-    page.get_by_label("Where", exact=True).select_option(label="portal production")
-    page.get_by_role("button", name="Declare the incident").click()
-    expect(page.get_by_role("heading", level=1)).to_have_text("Nobody can pay")
+    page.get_by_label("Environment", exact=True).select_option(label="portal production")
+    page.get_by_role("button", name="Declare incident").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Payments are failing")
     page.locator("#resolve > summary").click()
-    page.get_by_label("How it was fixed").fill("The payment provider is back.")
-    page.get_by_role("button", name="Resolve the incident").click()
+    page.get_by_label("Resolution note").fill("The payment provider is back.")
+    page.get_by_role("button", name="Resolve incident").click()
     expect(page.locator("[data-incident-state]").first).to_have_attribute("data-incident-state", "resolved")
 
 
-def sign_out_and_choose_a_new_password(page: Page, url: str) -> None:
+def sign_out_and_reset_password(page: Page, url: str) -> None:
     page.locator(".person-menu > summary").click()
     page.locator(".person-menu").get_by_role("button", name="Sign out").click()
     expect(page.get_by_label("Password")).to_be_visible()
-    page.get_by_role("link", name="Choose a new password").click()
+    page.get_by_role("link", name="Forgot password?").click()
     page.get_by_label("Email").fill(ADMIN)
-    page.get_by_role("button", name="Send the link").click()
+    page.get_by_role("button", name="Send reset link").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
     page.goto(wait_for_reset_link(url, ADMIN))
     set_new_password(page, "another long pass phrase")
@@ -111,7 +111,7 @@ def set_new_password(page: Page, password: str) -> None:
     for password_input in page.locator("input[type=password]").all():
         password_input.fill(password)
     page.get_by_role("button", name="Save new password").click()
-    expect(page.locator("main")).to_contain_text("Your password is new")
+    expect(page.locator("main")).to_contain_text("Password updated")
 
 
 def set_invitee_password(people: DemoUsers) -> None:
@@ -131,4 +131,4 @@ def wait_for_reset_link(url: str, to: str) -> str:
         links = re.findall(rf"{url}/accounts/password/reset/key/\S+", texts[-1]) if texts else []
         return links[-1] if links else ""
 
-    return str(eventually(find_latest_link, description=f"mail to {to}"))
+    return str(eventually(find_latest_link, description=f"email to {to}"))

@@ -25,16 +25,16 @@ MAX_QUERIES = 22  # per page: session, person, permissions, layout and content
 def test_people_are_grouped_by_role(ada: Person, rae: Person) -> None:
     page = sign_in(rae).get("/people/").content.decode().partition("<main")[2]
     assert page.index("Administrator") < page.index("Ada Admin") < page.index("Rae Reliability")
-    assert "Add a person" not in page
+    assert "Invite user" not in page
 
 
 def test_duplicate_names_are_flagged(ada: Person, rae: Person) -> None:
-    assert "Perhaps one person twice" not in sign_in(ada).get("/people/").content.decode()
+    assert "Possible duplicate accounts" not in sign_in(ada).get("/people/").content.decode()
     namesake = PersonFactory(organisation=rae.organisation, name=f" {rae.name.upper()} ")
     page = sign_in(ada).get("/people/").content.decode()
-    assert page.index("Perhaps one person twice") < page.index(namesake.email)
+    assert page.index("Possible duplicate accounts") < page.index(namesake.email)
     Person.objects.filter(pk=namesake.pk).update(active=False)
-    assert "Perhaps one person twice" not in sign_in(ada).get("/people/").content.decode()
+    assert "Possible duplicate accounts" not in sign_in(ada).get("/people/").content.decode()
 
 
 @pytest.mark.parametrize("path", ["/people/", "/profile/"])
@@ -53,7 +53,7 @@ def test_invited_person_sets_password_from_email_link(ada: Person) -> None:
     browser = sign_in(ada)
     form = {"email": "kim@harbour.example", "name": "Kim", "roles": ["founder"]}
     response = browser.post("/people/additions/", form, follow=True)
-    assert b"An invitation went to kim@harbour.example" in response.content
+    assert b"Invitation sent to kim@harbour.example" in response.content
     path = re.search(r"https?://[^/]+(/\S+)", mail.outbox[0].body)
     assert path
     newcomer = Client()
@@ -68,7 +68,7 @@ def test_invalid_form_is_redisplayed_with_error(ada: Person) -> None:
     form = {"email": ada.email, "name": "Again", "roles": []}
     response = sign_in(ada).post("/people/additions/", form)
     assert response.status_code == 400
-    assert b"is already here" in response.content
+    assert b"has already been added" in response.content
 
 
 def test_assign_and_revoke_role(ada: Person, sam: Person) -> None:
@@ -82,7 +82,7 @@ def test_assign_and_revoke_role(ada: Person, sam: Person) -> None:
 def test_deactivating_last_admin_returns_409(ada: Person) -> None:
     response = sign_in(ada).post(f"/people/{ada.pk}/deactivation/")
     assert response.status_code == 409
-    assert b"is the last administrator here" in response.content
+    assert b"is the only administrator" in response.content
     assert may(Person.objects.get(pk=ada.pk), ADMINISTER)
 
 
@@ -109,7 +109,7 @@ def test_action_without_permission_is_denied_and_audited(rae: Person, sam: Perso
     form = {"role": "founder", "email": "x@harbour.example", "name": "X", "roles": []}
     response = sign_in(rae).post(path.format(id=sam.pk), form)
     assert response.status_code == 403
-    assert b"You do not have permission to manage people" in response.content
+    assert b"You do not have permission to manage users" in response.content
     assert Event.objects.filter(kind="deed.refused", actor=rae).count() == 1
 
 
@@ -140,7 +140,7 @@ def test_htmx_403_renders_banner(rae: Person, sam: Person) -> None:
     assert response.content.startswith(b'<div class="banner"')
 
 
-def test_a_token_is_shown_once_works_and_is_revoked(ada: Person) -> None:
+def test_token_is_shown_once_and_works_until_revoked(ada: Person) -> None:
     browser = sign_in(ada)
     form = {"name": "pipeline", "scopes": ["read"], "days": "30"}
     page = browser.post("/profile/tokens/", form).content.decode()
@@ -164,7 +164,7 @@ def test_profile_updates_name_and_time_zone_and_audits_rename(ada: Person) -> No
     page = browser.get("/profile/").content.decode()
     assert "Ada Lee" in page
     assert 'data-zone="Australia/Melbourne"' in page
-    assert Event.objects.get(kind="person.renamed").text == "Ada Admin is now called Ada Lee."
+    assert Event.objects.get(kind="person.renamed").text == "Ada Admin changed their name to Ada Lee."
     assert browser.post("/profile/details/", {"name": "", "time_zone": "Mars"}).status_code == 400
 
 
@@ -182,7 +182,7 @@ def test_email_failure_is_reported_and_person_is_created(ada: Person, settings: 
     settings.EMAIL_HOST, settings.EMAIL_PORT = "127.0.0.1", 1
     form = {"email": "kim@harbour.example", "name": "Kim"}
     response = sign_in(ada).post("/people/additions/", form, follow=True)
-    assert b"could not be sent" in response.content
+    assert b"Could not send the email" in response.content
     assert Person.objects.filter(email="kim@harbour.example").exists()
 
 
@@ -201,4 +201,4 @@ def test_all_menu_pages_load_and_stakeholder_sees_only_status(ada: Person, sam: 
     browser = sign_in(ada)
     for page in {page.url.partition("#")[0] for pages in SECTIONS.values() for page in pages}:
         assert browser.get(page).status_code == 200, page
-    assert [room["title"] for room in sign_in(sam).get("/").context["nav"]] == ["Status"]
+    assert [section["title"] for section in sign_in(sam).get("/").context["nav"]] == ["Status"]

@@ -29,40 +29,41 @@ def test_passkey_registration_sign_in_and_reauthentication(ada: Person, page: Pa
     page.goto("/profile/")
     page.get_by_role("button", name="Set up a passkey").click()
     page.get_by_label("Name").fill("My phone")
-    page.get_by_role("button", name="Make the passkey").click()
+    page.get_by_role("button", name="Create passkey").click()
     expect(page.get_by_role("heading", name="Recovery codes")).to_be_visible()
     expect(page.locator("[data-codes] li")).to_have_count(10)
-    page.get_by_role("link", name="I have kept them").click()
+    page.get_by_role("link", name="I have saved my codes").click()
     expect(page.get_by_role("button", name="Remove My phone")).to_be_visible()
 
     # The password alone is not enough now; the passkey completes it.
     page.context.clear_cookies()
     sign_in_with_password(page, ada.email, "/accounts/login/?next=/people/")
-    expect(page.get_by_role("heading", name="One more thing")).to_be_visible()
+    expect(page.get_by_role("heading", name="Two-factor authentication")).to_be_visible()
     page.get_by_role("button", name="Use a passkey").click()
-    expect(page.get_by_role("heading", level=1, name="People")).to_be_visible()
+    expect(page.get_by_role("heading", level=1, name="Users")).to_be_visible()
 
     # The passkey also works without a password.
     page.context.clear_cookies()
     page.goto("/accounts/login/?next=/people/")
     page.get_by_role("button", name="Use a passkey").click()
-    expect(page.get_by_role("heading", level=1, name="People")).to_be_visible()
+    expect(page.get_by_role("heading", level=1, name="Users")).to_be_visible()
 
     # Ten minutes later, creating a token requires reauthentication; the form input is preserved.
     backdate_sign_ins(600)
     page.goto("/profile/")
-    page.get_by_label("What it is for").fill("pipeline of the passkey")
-    page.get_by_role("button", name="Create the token").click()
+    page.get_by_label("Token name").fill("ci pipeline")
+    page.get_by_role("button", name="Create token").click()
     expect(page.get_by_role("heading", name="Sign in again")).to_be_visible()
     page.get_by_role("button", name="Use a passkey").click()
-    expect(page.get_by_label("What it is for")).to_have_value("pipeline of the passkey")
-    page.get_by_role("button", name="Create the token").click()
+    expect(page.get_by_label("Token name")).to_have_value("ci pipeline")
+    page.get_by_role("button", name="Create token").click()
     expect(page.locator("[data-token]")).to_be_visible()
-    assert Token.objects.get().name == "pipeline of the passkey"
+    assert Token.objects.get().name == "ci pipeline"
 
+    # Removing the last passkey also removes the recovery codes.
     page.goto("/profile/")
     page.get_by_role("button", name="Remove My phone").click()
-    expect(page.get_by_text("Only your password.")).to_be_visible()
+    expect(page.get_by_text("protected only by a password")).to_be_visible()
     assert not Authenticator.objects.exists()
 
 
@@ -72,20 +73,22 @@ def test_deactivated_person_cannot_sign_in_with_passkey(ada: Person, page: Page)
     page.goto("/profile/")
     page.get_by_role("button", name="Set up a passkey").click()
     expect(page.get_by_label("Name")).to_have_value("Passkey")
-    page.get_by_role("button", name="Make the passkey").click()
+    page.get_by_role("button", name="Create passkey").click()
     expect(page.get_by_role("heading", name="Recovery codes")).to_be_visible()
 
+    # The membership is deactivated.
     Person.objects.filter(pk=ada.pk).update(active=False)
     page.context.clear_cookies()
     page.goto("/accounts/login/")
     page.get_by_role("button", name="Use a passkey").click()
-    expect(page.get_by_role("heading", name="This account is deactivated")).to_be_visible()
+    expect(page.get_by_role("heading", name="Account deactivated")).to_be_visible()
 
+    # The user account is deactivated too.
     User.objects.filter(pk=ada.user_id).update(is_active=False)
     page.context.clear_cookies()
     page.goto("/accounts/login/")
     page.get_by_role("button", name="Use a passkey").click()
-    expect(page.get_by_role("heading", name="This account is deactivated")).to_be_visible()
+    expect(page.get_by_role("heading", name="Account deactivated")).to_be_visible()
 
 
 def backdate_sign_ins(seconds: int) -> None:

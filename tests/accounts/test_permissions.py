@@ -13,7 +13,7 @@ from apps.timeline.audit_log import SYSTEM
 
 
 def test_denial_names_admin_only_to_internal_users(ada: Person, rae: Person, sam: Person) -> None:
-    denial = "You do not have permission to manage people, services and connections."
+    denial = "You do not have permission to manage users, services and connections."
     assert may(rae, permission_codes.ADMINISTER).reason == f"{denial} Ask Ada Admin (Administrator)."
     assert may(sam, permission_codes.ADMINISTER).reason == f"{denial} Ask an administrator."
 
@@ -29,13 +29,13 @@ def test_repeated_permission_checks_use_one_query(rae: Person, django_assert_num
 
 def test_permissions_do_not_cross_organisations(mallory: Person, team: Organisation, sam: Person) -> None:
     assert may(mallory, permission_codes.ADMINISTER)
-    assert may(mallory, permission_codes.ADMINISTER, team).reason == "It belongs to another organisation."
+    assert may(mallory, permission_codes.ADMINISTER, team).reason == "This resource belongs to another organisation."
     assert not may(mallory, permission_codes.ADMINISTER, sam)
 
 
 def test_system_is_allowed_and_anonymous_is_denied(team: Organisation) -> None:
     assert may(SYSTEM, permission_codes.ADMINISTER, team)
-    assert may(None, permission_codes.CHECK_OFF_ITEMS).reason == "Sign in first."
+    assert may(None, permission_codes.CHECK_OFF_ITEMS).reason == "Sign in to continue."
 
 
 def test_unknown_permission_raises_key_error(sam: Person) -> None:
@@ -43,5 +43,5 @@ def test_unknown_permission_raises_key_error(sam: Person) -> None:
         may(sam, "fly")
 
 
-def test_an_administrator_does_not_vote(ada: Person) -> None:
+def test_administrator_cannot_approve(ada: Person) -> None:
     assert not may(ada, permission_codes.APPROVE)

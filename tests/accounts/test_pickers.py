@@ -27,14 +27,14 @@ MANY = 16  # one more than a plain select holds
 
 
 class PickerForm(forms.Form):
-    """A form with one field of each sort."""
+    """A form with a single-value picker and a multi-value picker."""
 
     where = PickerField(label="Where")
     people = MultiplePickerField(label="Who", required=False)
 
     @property
     def cleaned(self) -> Any:
-        """Who was chosen."""
+        """Return the selected people, or False if the form is invalid."""
         return self.is_valid() and self.cleaned_data["people"]
 
 
@@ -50,7 +50,7 @@ def build_form(person: Person, **fields: Any) -> PickerForm:
 
 @pytest.fixture
 def shops(team: Organisation) -> list[Any]:
-    """Production of many services, and staging of the first."""
+    """Create the services "Shop 0" to "Shop 15" and return their production environments. Shop 0 also has staging."""
     services = [
         ServiceFactory(organisation=team, slug=f"shop-{number}", name=f"Shop {number}") for number in range(MANY)
     ]
@@ -63,8 +63,8 @@ def test_python_and_postgres_normalise_names_identically(db: None) -> None:
     characters = [*"aZ09 /-_.,'·–", "é", "e\u0301", "Ü", "ø", "ß", "Ж", "中", "ａ", "|", "\u00a0", "\t"]
     texts = ["".join(rng.choices(characters, k=rng.randint(0, 9))) for _ in range(300)]
     with connection.cursor() as cursor:
-        sql = NormalisedName.template % {"expressions": "said"}
-        cursor.execute(f"SELECT said, {sql} FROM unnest(%s::text[]) AS said", [texts])
+        sql = NormalisedName.template % {"expressions": "raw_text"}
+        cursor.execute(f"SELECT raw_text, {sql} FROM unnest(%s::text[]) AS raw_text", [texts])
         mismatches = [
             (text, normalised, normalise_name(text))
             for text, normalised in cursor.fetchall()
@@ -83,7 +83,7 @@ def test_scope_name_resolves_in_any_spelling(ada: Person, shops: list[Any]) -> N
     assert set(service_scopes) == {shops[7].service}
 
 
-def test_a_person_is_found_without_accents_and_by_address(ada: Person, team: Organisation) -> None:
+def test_person_is_found_without_accents_and_by_email(ada: Person, team: Organisation) -> None:
     jose = PersonFactory(organisation=team, name="José O'Brien-Müller", email="jose@harbour.example")
     people = get_picker("people", ada)
     for query in ("jose", "obrien", "muller o'brien", "JOSE@harbour"):
@@ -100,25 +100,27 @@ def test_version_matches_with_or_without_v_prefix(ada: Person, shops: list[Any])
     assert [choice.instance for choice in releases.find_by_name("2.30.4")] == [redeployment, first]
     assert [choice.instance for choice in releases.search("V2.30")] == [redeployment, first]
     assert releases.resolve_instance("V2.3.04") == other
-    assert releases.resolve_instance("2.30.4") is None  # it went out twice
+    assert releases.resolve_instance("2.30.4") is None  # ambiguous: this version was deployed twice
 
 
-def test_who_is_on_call_is_offered_first(ada: Person, team: Organisation) -> None:
+def test_on_call_person_is_suggested_first(ada: Person, team: Organisation) -> None:
     people = [PersonFactory(organisation=team, name=f"Zoe {number}") for number in range(MANY)]
     rotations.set_rotation(team, by=ada, duty="primary", people=[people[-1]])
     assert [choice.instance for choice in get_picker("people", ada).suggestions][:2] == [people[-1], ada]
 
 
 def test_ambiguous_input_offers_candidates(ada: Person, shops: list[Any]) -> None:
+    # "shop-0" matches both the production and the staging environment of Shop 0.
     form = build_form(ada, where=["shop-0"])
-    assert form.errors["where"] == ["“shop-0” can mean more than one environment. Choose which."]
+    assert form.errors["where"] == ["“shop-0” matches more than one environment. Select one."]
     radio_values = re.findall(r'type="radio" name="where" value="([^"]+)"', str(form["where"]))
     assert set(radio_values[:2]) == {str(environment.pk) for environment in shops[0].service.environments.all()}
     assert radio_values[2:] == [str(shops[10].pk)]  # "10" also contains a zero
+    # Resubmitting the text together with a selected candidate resolves the ambiguity.
     assert build_form(ada, where=["shop-0", radio_values[0]]).is_valid()
     assert not build_form(ada, where=["shop-0", shops[3].pk]).is_valid()  # not one of the candidates
     unknown = build_form(ada, where=["<b>Shop</b> 99"])
-    assert unknown.errors["where"] == ["There is no environment “<b>Shop</b> 99” that you can choose."]
+    assert unknown.errors["where"] == ["No available environment matches “<b>Shop</b> 99”."]
     assert "<b>" not in str(unknown["where"]) + str(unknown.errors)
 
 
@@ -127,10 +129,11 @@ def test_multi_picker_accepts_ids_and_typed_names(ada: Person, rae: Person, shop
     assert form.is_valid()
     assert form.cleaned_data["people"] == [ada, rae]
     assert "people" in build_form(ada, where=[shops[0].pk], people=["Rae Reliability, Nobody"]).errors
+    # "harbour" matches every email address, so it needs a selected candidate.
     assert "people" in build_form(ada, where=[shops[0].pk], people=["harbour"]).errors
     assert build_form(ada, where=[shops[0].pk], people=["harbour", rae.pk]).cleaned == [rae]
     assert (
-        build_form(ada, where=[shops[0].pk], people=["a," * 101]).errors["people"][0].startswith("Choose at most 100")
+        build_form(ada, where=[shops[0].pk], people=["a," * 101]).errors["people"][0].startswith("Select at most 100")
     )
 
 
@@ -145,6 +148,7 @@ def test_pickers_exclude_hidden_objects(
     ada: Person, sam: Person, mallory: Person, team: Organisation, shops: list[Any]
 ) -> None:
     DeploymentFactory(environment=shops[0], version="v7")
+    # Nell's role has permissions only in Shop 3. Mallory belongs to another organisation.
     role = RoleFactory(organisation=team, slug="crew")
     role.group = grants.create_group(role)
     role.save()
@@ -162,6 +166,7 @@ def test_pickers_exclude_hidden_objects(
             choices = get_picker(name, person, shops[0].pk if name == "releases" else "").search("shop")
             assert {choice.text for choice in choices} <= visible, name
     assert not build_form(nell, where=[shops[0].pk]).is_valid()
+    # Sam, a stakeholder, may not search people or releases.
     browser = sign_in(sam)
     for name, status in (("people", 403), ("releases", 403), ("nothing", 404)):
         assert browser.get(f"/pickers/{name}/").status_code == status
@@ -184,6 +189,7 @@ def test_query_count_and_page_size_do_not_grow_with_choices(ada: Person, team: O
     )
     pages = (*PAGES, incident.get_absolute_url())
     costs = []
+    # Measure each page twice: with 16 extra users and releases, then after adding 60 more of each and 60 services.
     for count in (MANY, 60):
         for number in range(count):
             PersonFactory(organisation=team, name=f"Crew {count} {number:02}", roles=["stakeholder"])
@@ -191,7 +197,7 @@ def test_query_count_and_page_size_do_not_grow_with_choices(ada: Person, team: O
                 EnvironmentFactory(service=ServiceFactory(organisation=team, slug=f"more-{number}"))
             DeploymentFactory(environment=shops[0], hours_ago=98 - number, version=f"v{count}.{number:02}")
         for path in pages:
-            browser.get(path)
+            browser.get(path)  # warm the caches
             with CaptureQueriesContext(connection) as captured:
                 page = browser.get(path)
             costs.append((path, len(captured), len(page.content)))

@@ -1,4 +1,4 @@
-"""One of many environments is found with the keyboard, in a real browser."""
+"""Browser test for selecting an environment in a picker with the keyboard."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
-def test_an_environment_is_found_with_the_keyboard(settings: Any, team: Organisation, ada: Person) -> None:
+def test_environment_can_be_selected_with_keyboard(settings: Any, team: Organisation, ada: Person) -> None:
+    # With more than 15 choices the field renders as a combobox, which shows 10 suggestions.
     for number in range(16):
         service = ServiceFactory(organisation=team, slug=f"shop-{number}", name=f"Shop {number}")
         EnvironmentFactory(service=service)
@@ -23,9 +24,9 @@ def test_an_environment_is_found_with_the_keyboard(settings: Any, team: Organisa
         sign_in_with_password(page, ada.email)
         page.wait_for_url("**/")
         page.goto("/incidents/new/")
-        page.get_by_label("What is broken").fill("Baskets are empty")
-        combobox = page.get_by_role("combobox", name="Where")
-        options = page.get_by_role("listbox", name="Where").get_by_role("option")
+        page.get_by_label("Title", exact=True).fill("Baskets are empty")
+        combobox = page.get_by_role("combobox", name="Environment")
+        options = page.get_by_role("listbox", name="Environment").get_by_role("option")
         combobox.press("ArrowDown")
         expect(options).to_have_count(10)
         combobox.press_sequentially("prod 14")
@@ -34,10 +35,11 @@ def test_an_environment_is_found_with_the_keyboard(settings: Any, team: Organisa
         combobox.press("Enter")
         expect(combobox).to_have_value("Shop 14 production")
         expect(combobox).to_have_attribute("aria-expanded", "false")
+        # Escape discards the typed text and restores the selection.
         combobox.press("ArrowDown")
         combobox.press_sequentially("something else")
         combobox.press("Escape")
         expect(combobox).to_have_value("Shop 14 production")
-        combobox.press("Enter")  # the form is sent
+        combobox.press("Enter")  # submits the form
         page.get_by_role("heading", name="Baskets are empty").wait_for()
     assert str(Incident.objects.get().environment) == "Shop 14 production"

@@ -84,15 +84,15 @@ def test_two_admins_cannot_concurrently_demote_each_other(ada: Person) -> None:
     bea = PersonFactory(organisation=ada.organisation, roles=["admin"])
     admin = Role.objects.get(organisation=ada.organisation, slug="admin")
 
-    def take(person: Person, by: Person) -> Callable[[], str]:
+    def demote(person: Person, by: Person) -> Callable[[], str]:
         def action() -> str:
             try:
                 lifecycle.revoke_role(person, admin, by=by)
             except ApplicationError:
-                return "refused"
-            return "taken"
+                return "denied"
+            return "revoked"
 
         return action
 
-    assert sorted(run_concurrently(take(bea, ada), take(ada, bea))) == ["refused", "taken"]
+    assert sorted(run_concurrently(demote(bea, by=ada), demote(ada, by=bea))) == ["denied", "revoked"]
     assert RoleAssignment.objects.filter(role=admin).count() == 1

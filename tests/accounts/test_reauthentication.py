@@ -26,24 +26,24 @@ Action = tuple[str, dict[str, Any]]
 def object_ids(team: Organisation, ada: Person, rae: Person, sam: Person) -> dict[str, Any]:
     """IDs of the objects that the actions target."""
     create_production_environment(team)
-    freeze = deployments.freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Look first")
+    freeze = deployments.freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Investigating")
     lifecycle.deactivate_person(sam, by=ada)
-    return {"rae": rae.pk, "gone": sam.pk, "freeze": freeze.pk, "admin": ada.pk}
+    return {"rae": rae.pk, "deactivated": sam.pk, "freeze": freeze.pk, "admin": ada.pk}
 
 
 SENSITIVE_ACTIONS = {
-    "letting somebody in": ("/people/additions/", {"email": "new@harbour.example", "name": "New", "roles": ["admin"]}),
-    "giving a role": ("/people/{rae}/roles/", {"role": "admin"}),
-    "taking a role": ("/people/{rae}/roles/reliability-partner/withdrawal/", {}),
-    "letting somebody in again": ("/people/{gone}/reactivation/", {}),
-    "making a token": ("/profile/tokens/", {"name": "pipeline", "scopes": ["approve"], "days": "30"}),
-    "an authenticator app": ("/profile/app/", {}),
-    "a passkey": ("/profile/passkeys/", {}),
-    "recovery codes": ("/profile/recovery-codes/", {}),
-    "entering credentials": ("/connections/new/vercel/", {"name": "Vercel", "credentials_token": "canary-secret"}),
-    "lifting a freeze": ("/freezes/{freeze}/lifting/", {"reason": "It is over"}),
-    "mapping a group": ("/people/groups/", {"group": "admins", "role": "admin"}),
-    "making a service's token": ("/people/tokens/", {"name": "pipeline", "scopes": ["write"], "days": "30"}),
+    "invite user": ("/people/additions/", {"email": "new@harbour.example", "name": "New", "roles": ["admin"]}),
+    "assign role": ("/people/{rae}/roles/", {"role": "admin"}),
+    "revoke role": ("/people/{rae}/roles/reliability-partner/withdrawal/", {}),
+    "reactivate user": ("/people/{deactivated}/reactivation/", {}),
+    "create token": ("/profile/tokens/", {"name": "pipeline", "scopes": ["approve"], "days": "30"}),
+    "add authenticator app": ("/profile/app/", {}),
+    "add passkey": ("/profile/passkeys/", {}),
+    "regenerate recovery codes": ("/profile/recovery-codes/", {}),
+    "enter credentials": ("/connections/new/vercel/", {"name": "Vercel", "credentials_token": "canary-secret"}),
+    "lift freeze": ("/freezes/{freeze}/lifting/", {"reason": "Resolved"}),
+    "map SSO group": ("/people/groups/", {"group": "admins", "role": "admin"}),
+    "create service token": ("/people/tokens/", {"name": "pipeline", "scopes": ["write"], "days": "30"}),
 }
 
 
@@ -61,7 +61,7 @@ def test_sensitive_action_is_blocked_until_reauthentication(
         assert "canary-secret" not in str(browser.session.items())
 
 
-@pytest.mark.parametrize("action", ["letting somebody in", "giving a role", "lifting a freeze", "mapping a group"])
+@pytest.mark.parametrize("action", ["invite user", "assign role", "lift freeze", "map SSO group"])
 def test_action_succeeds_after_reauthentication(ada: Person, object_ids: dict[str, Any], action: str) -> None:
     browser, (path, form) = sign_in(ada), SENSITIVE_ACTIONS[action]
     event_count = Event.objects.count()
@@ -77,7 +77,7 @@ def reauthenticate(browser: Client, redirect: Any) -> Any:
 
 
 def test_form_input_is_restored_once_after_reauthentication(ada: Person, object_ids: dict[str, Any]) -> None:
-    browser, (path, form) = sign_in(ada), SENSITIVE_ACTIONS["letting somebody in"]
+    browser, (path, form) = sign_in(ada), SENSITIVE_ACTIONS["invite user"]
     with time_machine.travel(timezone.now() + timedelta(minutes=6), tick=True):
         response = reauthenticate(browser, browser.post(path, form))
         page = browser.get(response["Location"]).content.decode()
@@ -100,7 +100,7 @@ def test_user_without_credentials_cannot_reauthenticate(ada: Person) -> None:
     ada.user.set_unusable_password()
     ada.user.save()
     browser.force_login(ada.user, backend="django.contrib.auth.backends.ModelBackend")
-    assert b"There is nothing here that you could prove it with" in browser.get(REAUTH_URL).content
+    assert b"Your account has no verification method" in browser.get(REAUTH_URL).content
     assert browser.post(REAUTH_URL, {"password": ""}).status_code == 200
 
 

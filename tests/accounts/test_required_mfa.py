@@ -24,7 +24,7 @@ MFA_SETUP_URL = "/profile/second-factor/"
 
 
 def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
-    with pytest.raises(ApplicationError, match="Set up a second factor for yourself first"):
+    with pytest.raises(ApplicationError, match="Set up two-factor authentication in your own profile first"):
         mfa_policy.set_required(ada.organisation, True, by=ada)
     browser = sign_in(ada)
     enrol_totp(browser)
@@ -37,13 +37,16 @@ def test_privileged_user_without_mfa_is_redirected_to_setup(ada: Person, rae: Pe
     existing_session, token = sign_in(rae), TokenFactory(person=rae)
     enrol_totp(sign_in(ada))
     mfa_policy.set_required(ada.organisation, True, by=ada)
+    # Rae can approve, so her old session, new sessions and her token are all blocked.
     for browser in (existing_session, sign_in(rae)):
         assert browser.get("/incidents/?state=open")["Location"] == MFA_SETUP_URL
         assert browser.post("/profile/tokens/", {"name": "x", "scopes": ["approve"]})["Location"] == MFA_SETUP_URL
         assert browser.get("/", headers={"HX-Request": "true"})["HX-Redirect"] == MFA_SETUP_URL
     response = Client(headers=token.header).get("/api/v1/people")
-    assert (response.status_code, "second factor" in response.json()["detail"]) == (403, True)
+    assert (response.status_code, "requires two-factor authentication" in response.json()["detail"]) == (403, True)
+    # Sam can neither administer nor approve, so the requirement does not apply.
     assert sign_in(sam).get("/").status_code == 200
+    # Enrolling restores access, and removing the factor blocks it again.
     assert "Set up a passkey" in existing_session.get(MFA_SETUP_URL).content.decode()
     enrol_totp(existing_session)
     assert existing_session.get("/incidents/").status_code == 200
@@ -64,7 +67,7 @@ def test_mfa_setup_links_back_to_requested_page(ada: Person, rae: Person) -> Non
     assert 'href="/incidents/?state=open"' in html
 
 
-def test_a_session_ends_fourteen_days_after_the_sign_in(ada: Person) -> None:
+def test_session_expires_14_days_after_sign_in(ada: Person) -> None:
     browser = sign_in(ada)
     with time_machine.travel(timezone.now() + timedelta(days=13), tick=True):
         assert browser.get("/profile/").status_code == 200
@@ -80,6 +83,7 @@ def test_idle_session_expires_despite_htmx_polling(ada: Person, settings: Any) -
         with time_machine.travel(started_at + timedelta(minutes=minutes), tick=True):
             return browser.get("/profile/", headers=headers).status_code
 
+    # Each page view resets the 60-minute idle timer. The htmx poll at 150 minutes does not.
     assert [get_status_after(50), get_status_after(100)] == [200, 200]
     assert get_status_after(150, **{"HX-Request": "true"}) == 200
     assert get_status_after(161) == 302

@@ -74,10 +74,11 @@ def test_migration_preserves_database_query_permission(team: Organisation) -> No
 
 
 def test_role_slug_and_permissions_are_validated(ada: Person, team: Organisation) -> None:
-    with pytest.raises(InvalidInputError, match="there is already a role founder"):
+    with pytest.raises(InvalidInputError, match="slug founder already exists"):
         changes.create_role(team, name="Founder", by=ada)
-    with pytest.raises(InvalidInputError, match="'fly' cannot be given"):
+    with pytest.raises(InvalidInputError, match="'fly' is not a permission"):
         changes.create_role(team, name="Pilot", rights=["fly"], by=ada)
+    # No slug can be generated from this name.
     with pytest.raises(InvalidInputError):
         changes.create_role(team, name="…", by=ada)
 
@@ -93,7 +94,7 @@ def test_scoped_grant_is_added_and_revoked(ada: Person, sam: Person, team: Organ
 
 
 def test_organisation_permission_cannot_be_granted_in_scope(ada: Person, team: Organisation, production: Any) -> None:
-    with pytest.raises(InvalidInputError, match="cannot be given in one place only"):
+    with pytest.raises(InvalidInputError, match="can only be granted organisation-wide"):
         changes.set_grant(get_role(team, "founder"), production, rights=[permission_codes.ADMINISTER], by=ada)
 
 
@@ -126,8 +127,9 @@ def test_only_administrators_change_roles(
 
 def test_last_administer_permission_cannot_be_removed(ada: Person, team: Organisation) -> None:
     role = get_role(team, "admin")
-    with pytest.raises(ApplicationError, match="Nobody would be left"):
+    with pytest.raises(ApplicationError, match="no one would be able to manage users"):
         changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
+    # Once another user has the permission through a different role, it can be removed.
     other = changes.create_role(team, name="Caretaker", rights=[permission_codes.ADMINISTER], by=ada)
     lifecycle.assign_role(PersonFactory(organisation=team), other, by=ada)
     changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
@@ -180,7 +182,7 @@ def test_substitutes_are_ordered_and_must_be_active(ada: Person, rae: Person, sa
 def test_owner_or_admin_can_change_phone_number(ada: Person, sam: Person) -> None:
     assert lifecycle.change_contact(sam, phone=" +61 3  5550 1234 ", by=sam).phone == "+61 3 5550 1234"
     assert lifecycle.change_contact(sam, phone="", by=ada).phone == ""
-    with pytest.raises(InvalidInputError, match="as it is dialled"):
+    with pytest.raises(InvalidInputError, match="not a valid phone number"):
         lifecycle.change_contact(sam, phone="call me maybe", by=sam)
     events = Event.objects.filter(kind="person.contact_changed")
     assert events.count() == 2
@@ -197,28 +199,33 @@ def get_coverage_gaps(team: Organisation, *needs: RoleRequirement) -> dict[str, 
 
 def test_required_role_without_holder_is_a_gap(team: Organisation, rae: Person) -> None:
     need = RoleRequirement(("founder",), "the rule “Restores”")
-    assert get_coverage_gaps(team, need)["founder"] == ["Nobody holds it, and the rule “Restores” needs it."]
+    assert get_coverage_gaps(team, need)["founder"] == [
+        "This role has no members but is required by the rule “Restores”."
+    ]
+    # Rae is a reliability partner, so a rule that accepts either role is satisfied.
     either = RoleRequirement(("founder", "reliability-partner"), "the rule “Either”")
     assert "founder" not in get_coverage_gaps(team, either)
     PersonFactory(organisation=team, roles=["founder"], name="Fay")
-    assert "Nobody" not in get_coverage_gaps(team, need)["founder"][0]
+    assert "has no members" not in get_coverage_gaps(team, need)["founder"][0]
 
 
 def test_required_role_with_one_holder_and_no_substitute_is_a_gap(team: Organisation, ada: Person, rae: Person) -> None:
     fay = PersonFactory(organisation=team, roles=["founder"], name="Fay")
     lifecycle.change_contact(fay, phone="+61 3 5550 1234", by=fay)
     need = RoleRequirement(("founder",), "the rule “Restores”")
-    assert get_coverage_gaps(team, need) == {"founder": ["Fay holds it alone, with nobody named to stand in."]}
+    assert get_coverage_gaps(team, need) == {
+        "founder": ["Fay is the only member, and the role has no backup approver."]
+    }
     changes.set_substitutes(get_role(team, "founder"), [rae], by=SYSTEM)
     assert get_coverage_gaps(team, need) == {}
     lifecycle.deactivate_person(rae, by=ada)
     assert get_coverage_gaps(team, need) != {}
 
 
-def test_a_needed_holder_who_cannot_be_reached_is_a_gap(team: Organisation, ada: Person, rae: Person) -> None:
+def test_unreachable_member_of_required_role_is_a_gap(team: Organisation, ada: Person, rae: Person) -> None:
     need = RoleRequirement(("reliability-partner", "founder"), "the rule “Either”")
-    sentence = "Rae Reliability cannot be reached: no phone number, and never signed in."
-    assert get_coverage_gaps(team, need) == {"reliability-partner": [sentence]}
+    expected_gap = "Rae Reliability is unreachable: they have no phone number and have never signed in."
+    assert get_coverage_gaps(team, need) == {"reliability-partner": [expected_gap]}
     sign_in(rae)
     assert get_coverage_gaps(team, need) == {}
 
@@ -232,20 +239,21 @@ def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Perso
         acknowledgement_roles=["auditor"],
     )
     gaps = {role.slug: gap for role, gap in build_overview(rae)["gaps"]}
-    assert gaps["security-specialist"] == "Nobody holds it, and the rule “Payments” needs it."
+    assert gaps["security-specialist"] == "This role has no members but is required by the rule “Payments”."
     assert "Payments" in gaps["auditor"]
 
 
-def test_the_page_shows_who_holds_what_and_the_gaps(ada: Person, rae: Person, team: Organisation) -> None:
+def test_users_page_shows_gaps_and_backup_approvers(ada: Person, rae: Person, team: Organisation) -> None:
     Rule.objects.create(organisation=team, name="Payments", required_approvers={"all_of": ["security-specialist"]})
     changes.set_substitutes(get_role(team, "reliability-partner"), [ada], by=SYSTEM)
     page = sign_in(rae).get("/people/").content.decode()
     assert 'data-tone="broken" aria-labelledby="gaps"' in page
-    assert "Nobody holds it, and the rule “Payments” needs it." in page
-    assert "Stand in, in this order" in page
+    assert "This role has no members but is required by the rule “Payments”." in page
+    assert "Backup approvers, by priority" in page
+    # Rae is not an administrator, so the role page is read-only.
     role_page = sign_in(rae).get("/people/roles/security-specialist/").content.decode()
-    assert "You do not have permission to manage people" in role_page
-    assert "Keep the role" not in role_page
+    assert "You do not have permission to manage users" in role_page
+    assert "Save role" not in role_page
 
 
 def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, production: Any) -> None:
@@ -263,12 +271,13 @@ def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, pr
     assert role.grants.get().permission_codes == ["operate"]
     assert [substitute.person for substitute in role.substitutes.all()] == [rae]
     page = compact_html(browser.get("/people/roles/shop-crew/"))
-    assert "May besides, in all of Shop" in page
+    assert "Additional permissions in Shop (all environments)" in page
     assert browser.post("/people/roles/shop-crew/grants/", {"place": "service:x"}).status_code == 422
 
 
 def test_role_changes_require_reauthentication(ada: Person, team: Organisation) -> None:
     browser = sign_in(ada)
+    # Backdate the sign-in by an hour.
     session = browser.session
     session["account_authentication_methods"] = [
         {**method, "at": method["at"] - 3600} for method in session["account_authentication_methods"]
@@ -282,6 +291,7 @@ def test_role_changes_require_reauthentication(ada: Person, team: Organisation) 
 
 def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
     client, content_type = make_api_client(ada), "application/json"
+    # Create and edit the role.
     response = client.post("/api/v1/roles", {"name": "Shop Crew", "rights": ["see"]}, content_type=content_type)
     assert response.status_code == 201, response.content
     changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=content_type).json()
@@ -292,6 +302,7 @@ def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisat
         "/api/v1/roles/shop-crew/substitutes", {"people": [str(sam.pk)]}, content_type=content_type
     )
     assert substitutes_response.json()["substitutes"] == [str(sam.pk)]
+    # Manage a user's roles, contact details and status.
     assign_response = client.post(f"/api/v1/people/{sam.pk}/roles", {"role": "shop-crew"}, content_type=content_type)
     assert assign_response.json()["roles"] == ["shop-crew", "stakeholder"]
     assert client.delete(f"/api/v1/people/{sam.pk}/roles/shop-crew").json()["roles"] == ["stakeholder"]
@@ -309,8 +320,10 @@ def test_role_api_checks_permissions_scopes_and_references(
     content_type = "application/json"
     body = {"service": "shop", "rights": ["see"]}
     assert make_api_client(rae).put("/api/v1/roles/founder/grants", body, content_type=content_type).status_code == 403
-    scope = make_api_client(ada, "read", "write").put("/api/v1/roles/founder/grants", body, content_type=content_type)
-    assert scope.json()["code"] == "scope_missing"
+    missing_scope = make_api_client(ada, "read", "write").put(
+        "/api/v1/roles/founder/grants", body, content_type=content_type
+    )
+    assert missing_scope.json()["code"] == "scope_missing"
     unknown = make_api_client(ada).put(
         "/api/v1/roles/founder/substitutes", {"people": [str(uuid4())]}, content_type=content_type
     )

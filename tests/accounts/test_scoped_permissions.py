@@ -125,7 +125,7 @@ def test_denial_names_person_with_permission_in_scope(
     denial = "You do not have permission to approve a restore in production."
     assert may(rae, permission_codes.APPROVE_RESTORES, production).reason == f"{denial} Ask Cleo Crew (Shop Crew)."
     assert may(rae, permission_codes.APPROVE_RESTORES, other_environment).reason == (
-        f"{denial} Nobody here has it yet. An administrator can give it to somebody."
+        f"{denial} No one has this permission yet. An administrator can grant it."
     )
     roles = list_roles_with_permission(shop.organisation_id, permission_codes.APPROVE_RESTORES, production)
     assert [role.slug for role in roles] == ["cto", "security-specialist", "shop-crew"]
@@ -140,6 +140,7 @@ def test_permission_checks_use_constant_queries(
         permission_codes.SEE,
         permission_codes.SEE_INTERNAL,
     ]  # internal users get names in denials
+    # Cleo has the permissions in half of the environments, so 50 of the 100 targets are allowed.
     for environment in environments[:25]:
         Grant.objects.create(organisation=team, role=crew, permission_codes=permissions, environment=environment)
     grants.sync_permissions([crew])
@@ -147,7 +148,7 @@ def test_permission_checks_use_constant_queries(
     cleo = reload_person(cleo)
     with django_assert_num_queries(1):
         assert may(cleo, permission_codes.PROPOSE, targets[0])
-    with django_assert_num_queries(1):  # the first refusal reads the roles
+    with django_assert_num_queries(1):  # the first denial loads the roles
         assert sum(bool(may(cleo, permission_codes.PROPOSE, target)) for target in targets) == 50
     with django_assert_num_queries(1):
         assert sum(can_see(cleo, target) for target in targets) == 50
@@ -178,7 +179,7 @@ def test_superuser_has_no_organisation_permissions(sam: Person) -> None:
     assert not may(reload_person(sam), permission_codes.APPROVE)
 
 
-def test_a_group_without_its_role_gives_nothing(sam: Person, team: Organisation) -> None:
+def test_group_membership_without_role_grants_nothing(sam: Person, team: Organisation) -> None:
     sam.user.groups.add(Role.objects.get(organisation=team, slug="admin").group)
     assert not may(reload_person(sam), permission_codes.ADMINISTER)
 
@@ -187,7 +188,7 @@ def test_scope_in_another_organisation_is_denied(
     mallory: Person, crew: Role, shop: Service, production: Environment
 ) -> None:
     assert not may(mallory, permission_codes.OPERATE, production)
-    assert may(mallory, permission_codes.OPERATE, production).reason == "It belongs to another organisation."
+    assert may(mallory, permission_codes.OPERATE, production).reason == "This resource belongs to another organisation."
 
 
 def test_environment_grant_shows_service_but_not_sibling_environments(

@@ -61,7 +61,10 @@ def test_totp_enrolment_is_audited_and_shows_recovery_codes_once(ada: Person) ->
     assert "Remove Authenticator app" in page
     assert "10 unused" in page
     assert not any(code in page for code in codes)
-    assert Event.objects.get(kind="person.factor_added").text == "Ada Admin set up an authenticator app for signing in."
+    assert (
+        Event.objects.get(kind="person.factor_added").text
+        == "Ada Admin added an authenticator app for two-factor authentication."
+    )
     assert secret not in str(Authenticator.objects.values_list("data"))
 
 
@@ -70,7 +73,7 @@ def test_wrong_enrolment_code_saves_nothing(ada: Person) -> None:
     browser.post("/profile/app/")
     response = browser.post("/profile/app/", {"code": "000000"})
     assert response.status_code == 400
-    assert b"not the code of this moment" in response.content
+    assert b"Incorrect or expired code" in response.content
     assert not Authenticator.objects.exists()
 
 
@@ -78,7 +81,7 @@ def test_password_alone_is_insufficient_after_enrolment(ada: Person) -> None:
     enrol_totp(sign_in(ada))
     browser = start_mfa_login(ada)
     assert browser.get("/profile/").status_code == 302
-    assert b"One more thing" in browser.get(MFA_URL).content
+    assert b"Enter the code from your authenticator app" in browser.get(MFA_URL).content
     assert browser.get("/profile/")["Location"].startswith(LOGIN)
 
 
@@ -132,13 +135,13 @@ def test_totp_reauthentication_rotates_session_key(ada: Person) -> None:
         redirect = browser.post("/profile/tokens/", TOKEN)
         assert redirect["Location"].startswith(REAUTH_URL)
         page = browser.get(redirect["Location"]).content.decode()
-        assert "Use the code" in page
+        assert "Verify code" in page
         assert 'name="password"' in page
-        before = browser.session.session_key
+        old_session_key = browser.session.session_key
         assert (
             browser.post(redirect["Location"], {"code": get_totp_code(secret), "next": "/profile/"}).status_code == 302
         )
-        assert browser.session.session_key != before
+        assert browser.session.session_key != old_session_key
         assert 'value="pipeline"' in browser.get("/profile/").content.decode()
         assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
@@ -157,7 +160,7 @@ def test_removal_requires_reauthentication_and_deletes_recovery_codes(ada: Perso
     path = f"/profile/factors/{factor.id}/removal/"
     with travel_15_minutes():
         assert browser.post(path)["Location"].startswith(REAUTH_URL)
-    assert Authenticator.objects.count() == 2
+    assert Authenticator.objects.count() == 2  # the authenticator app and the recovery codes
     assert browser.post(path).status_code == 302
     assert not Authenticator.objects.exists()
     sign_in(ada)
@@ -195,8 +198,10 @@ def test_admin_can_reset_mfa(ada: Person, rae: Person, sam: Person) -> None:
         mfa.reset_factors(rae, by=sam)
     mfa.reset_factors(rae, by=ada)
     assert not Authenticator.objects.exists()
+    # The reset ends Rae's session, and her password alone is enough again.
     assert browser.get("/profile/").status_code == 302
     sign_in(rae)
+    # There is nothing left to reset.
     with pytest.raises(ApplicationError):
         mfa.reset_factors(rae, by=ada)
 

@@ -34,7 +34,7 @@ def change_password(browser: Client, old: str, new: str) -> Any:
     return browser.post("/accounts/password/change/", {"oldpassword": old, "password1": new, "password2": new})
 
 
-def test_a_new_password_signs_out_everywhere_else(ada: Person) -> None:
+def test_password_change_ends_other_sessions(ada: Person) -> None:
     browser, other_browser = sign_in(ada), sign_in(ada)
     assert change_password(browser, PASSWORD, "another horse, another staple").status_code == 302
     assert browser.get("/profile/").status_code == 200
@@ -73,13 +73,13 @@ def test_profile_lists_sessions_and_ends_others(ada: Person, rae: Person) -> Non
     )
     page = browser.get("/profile/").content.decode()
     assert "Firefox on Linux" in page
-    assert page.count(">Here</span>") == 1
-    assert "Sign out everywhere else" in page
+    assert page.count(">Current session</span>") == 1
+    assert "Sign out other sessions" in page
     browser.post("/profile/sessions/end/")
     assert browser.get("/profile/").status_code == 200
     assert other_browser.get("/profile/").status_code == 302
     assert other_user_browser.get("/profile/").status_code == 200
-    assert "Sign out everywhere else" not in browser.get("/profile/").content.decode()
+    assert "Sign out other sessions" not in browser.get("/profile/").content.decode()
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_profile_lists_sessions_and_ends_others(ada: Person, rae: Person) -> Non
         ("Mozilla/5.0 (Windows NT 10.0; Win64; x64) Chrome/140.0 Safari/537.36 Edg/140.0", "Edge on Windows"),
         ("Mozilla/5.0 (iPhone; CPU iPhone OS 26_0 like Mac OS X) Version/26.0 Safari/604.1", "Safari on iPhone"),
         ("curl/8.0", "curl/8.0"),
-        ("", "An unknown browser"),
+        ("", "Unknown browser"),
     ],
 )
 def test_browser_name_is_parsed_from_user_agent(user_agent: str, expected: str) -> None:
@@ -149,27 +149,27 @@ def sign_out(ada: Person, rae: Person, browser: Client) -> None:
     browser.post("/accounts/logout/")
 
 
-def choose_a_new_password_elsewhere(ada: Person, rae: Person, browser: Client) -> None:
+def change_password_in_other_session(ada: Person, rae: Person, browser: Client) -> None:
     assert change_password(sign_in(rae), PASSWORD, "another horse, another staple").status_code == 302
 
 
-def sign_out_everywhere_else(ada: Person, rae: Person, browser: Client) -> None:
+def end_sessions_from_other_session(ada: Person, rae: Person, browser: Client) -> None:
     sign_in(rae).post("/profile/sessions/end/")
 
 
 @pytest.mark.parametrize(
-    "action", [deactivate, take_the_role, sign_out, choose_a_new_password_elsewhere, sign_out_everywhere_else]
+    "action", [deactivate, take_the_role, sign_out, change_password_in_other_session, end_sessions_from_other_session]
 )
 def test_page_stream_closes_when_access_is_revoked(
     ada: Person, rae: Person, port: int, incident: Any, action: Callable[[Person, Person, Client], None]
 ) -> None:
     browser, other_user_browser = sign_in(rae), sign_in(ada)
-    ending = StreamListener(port, f"/incidents/{incident.pk}/stream/", cookies(browser))
-    staying = StreamListener(port, f"/incidents/{incident.pk}/stream/", cookies(other_user_browser))
+    revoked_stream = StreamListener(port, f"/incidents/{incident.pk}/stream/", cookies(browser))
+    unaffected_stream = StreamListener(port, f"/incidents/{incident.pk}/stream/", cookies(other_user_browser))
     action(ada, rae, browser)
-    assert ending.wait_until_closed() < MAX_CLOSE_SECONDS
-    assert not staying.closed.is_set()
-    staying.close()
+    assert revoked_stream.wait_until_closed() < MAX_CLOSE_SECONDS
+    assert not unaffected_stream.closed.is_set()
+    unaffected_stream.close()
 
 
 def revoke(ada: Person, token: Token) -> None:
@@ -180,16 +180,17 @@ def expire(ada: Person, token: Token) -> None:
     Token.objects.filter(pk=token.pk).update(expires_at=timezone.now() + timedelta(seconds=1))
 
 
-def deactivate_its_person(ada: Person, token: Token) -> None:
+def deactivate_owner(ada: Person, token: Token) -> None:
     assert token.person
     lifecycle.deactivate_person(token.person, by=ada)
 
 
-@pytest.mark.parametrize("action", [revoke, expire, deactivate_its_person])
+@pytest.mark.parametrize("action", [revoke, expire, deactivate_owner])
 def test_api_stream_closes_when_token_becomes_invalid(
     ada: Person, rae: Person, port: int, incident: Any, action: Callable[[Person, Token], None]
 ) -> None:
     token = TokenFactory(person=rae, scopes=["read"])
     listener = StreamListener(port, f"/api/v1/incidents/{incident.pk}/stream", token.header)
     action(ada, token)
-    assert listener.wait_until_closed() < MAX_CLOSE_SECONDS + 1 * (action is expire)
+    expiry_delay = 1 if action is expire else 0  # `expire` takes effect after one second
+    assert listener.wait_until_closed() < MAX_CLOSE_SECONDS + expiry_delay

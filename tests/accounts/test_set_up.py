@@ -61,7 +61,7 @@ def test_unknown_setup_link_returns_404() -> None:
     assert Client().get("/set-up/guess/").status_code == 404
 
 
-def test_the_link_ends_after_half_an_hour() -> None:
+def test_setup_link_expires_after_30_minutes() -> None:
     path = create_setup_path()
     with time_machine.travel(timezone.now() + timedelta(minutes=31)):
         assert Client().get(path).status_code == 404
@@ -73,7 +73,7 @@ def test_new_link_invalidates_previous_link() -> None:
     assert Client().get(newer).status_code == 200
 
 
-def test_only_a_hash_of_the_secret_is_kept() -> None:
+def test_setup_link_secret_is_not_stored_in_plaintext() -> None:
     secret = create_setup_path().strip("/").rpartition("/")[2]
     assert secret not in str(SetUpLink.objects.values().get())
 
@@ -99,12 +99,12 @@ def test_invalid_field_shows_error_and_creates_nothing(field: str, value: str) -
     assert Client().post(path, FORM).status_code == 302
 
 
-def test_with_an_organisation_no_link_is_printed() -> None:
+def test_no_link_is_printed_when_organisation_exists() -> None:
     Client().post(create_setup_path(), FORM)
     stdout, stderr = StringIO(), StringIO()
     call_command("setup-link", stdout=stdout, stderr=stderr)
     assert stdout.getvalue() == ""
-    assert "already an organisation" in stderr.getvalue()
+    assert "an organisation already exists" in stderr.getvalue()
     quiet = StringIO()
     call_command("setup-link", if_empty=True, stdout=StringIO(), stderr=quiet)
     assert quiet.getvalue() == ""

@@ -29,7 +29,7 @@ from tests.html import compact_html
 LOGIN = "/accounts/login/"
 
 
-def test_the_page_has_email_password_and_one_button(db: None) -> None:
+def test_login_page_has_email_password_and_submit_button(db: None) -> None:
     page = Client().get(LOGIN).content.decode()
     assert re.search(r"<label[^>]*>\s*Email\s*</label>", page)
     assert re.search(r"<label[^>]*>\s*Password\s*</label>", page)
@@ -77,7 +77,7 @@ def test_unknown_email_and_wrong_password_get_identical_pages(ada: Person) -> No
     unknown = Client().post(LOGIN, {"login": "nobody@harbour.example", "password": "wrong"}).content.decode()
     volatile_re = re.compile(r'value="[^"]*"|data-now="[^"]*"|datetime="[^"]*"')
     assert volatile_re.sub("", wrong) == volatile_re.sub("", unknown)
-    assert "Wrong email or password." in wrong
+    assert "Incorrect email or password." in wrong
 
 
 def test_login_is_throttled_per_account_and_ip(ada: Person, rae: Person) -> None:
@@ -87,6 +87,7 @@ def test_login_is_throttled_per_account_and_ip(ada: Person, rae: Person) -> None
     throttled_response = guesser.post(LOGIN, {"login": ada.email, "password": PASSWORD})
     assert throttled_response.status_code == 429
     assert int(throttled_response["Retry-After"]) > 0
+    # Another account from the same IP address, and the same account from another IP address, can still sign in.
     sign_in(rae)
     sign_in(ada, REMOTE_ADDR="192.0.2.7")
 
@@ -129,10 +130,10 @@ def test_password_reset_by_email_ends_old_sessions(ada: Person, settings: Any) -
     path = form.redirect_chain[-1][0]
     new_password = "another horse, another staple"
     response = browser.post(path, {"password1": new_password, "password2": new_password}, follow=True)
-    assert b"Your password is new" in response.content
+    assert b"Password updated" in response.content
     assert old_session.get("/profile/").status_code == 302
     assert Client().post(LOGIN, {"login": ada.email, "password": new_password}).status_code == 302
-    assert b"no longer works" in Client().get(link[1], follow=True).content
+    assert b"Invalid or expired link" in Client().get(link[1], follow=True).content
 
 
 def test_reset_for_unknown_email_sends_nothing_and_looks_the_same(ada: Person) -> None:
@@ -142,7 +143,7 @@ def test_reset_for_unknown_email_sends_nothing_and_looks_the_same(ada: Person) -
     assert len(wait_for_emails()) == 1
 
 
-def test_a_deactivated_person_is_signed_out_at_the_next_request(ada: Person, rae: Person) -> None:
+def test_deactivated_person_is_signed_out_on_next_request(ada: Person, rae: Person) -> None:
     browser = sign_in(rae)
     assert browser.get("/people/").status_code == 200
     lifecycle.deactivate_person(rae, by=ada)
@@ -151,7 +152,7 @@ def test_a_deactivated_person_is_signed_out_at_the_next_request(ada: Person, rae
     assert browser.get("/people/")["Location"].startswith(LOGIN)
     lifecycle.deactivate_person(rae, by=ada)
     response = browser.post(LOGIN, {"login": rae.email, "password": PASSWORD, "next": "/people/"}, follow=True)
-    assert b"This account is deactivated" in response.content
+    assert b"Account deactivated" in response.content
     assert browser.get("/people/")["Location"].startswith(LOGIN)
 
 
@@ -167,10 +168,12 @@ def test_switching_organisation_preserves_tenant_isolation(ada: Person) -> None:
     other_membership = PersonFactory(organisation=other, email=ada.email, name="Ada at Quay", roles=["stakeholder"])
     browser = sign_in(ada)
     assert browser.get("/people/").status_code == 200
+    # In Quay, Ada is only a stakeholder.
     browser.post("/profile/organisation/", {"organisation": str(other.pk)})
     assert browser.get("/people/").status_code == 403
     assert browser.get(f"/people/{ada.pk}/").status_code == 403
     assert other_membership.user == ada.user
+    # Switching to an organisation that she does not belong to is ignored.
     browser.post("/profile/organisation/", {"organisation": str(OrganisationFactory().pk)})
     assert b"Ada at Quay" in browser.get("/profile/").content
 
@@ -197,11 +200,12 @@ def test_stale_sign_in_requires_reauthentication_and_preserves_form(ada: Person)
         assert response["Location"] == "/accounts/reauthenticate/?next=%2Fprofile%2F"
         assert Token.objects.count() == 0
         reauth_page = browser.get(response["Location"])
-        assert "the form is as you left it" in compact_html(reauth_page)
+        assert "with your input restored" in compact_html(reauth_page)
         wrong = browser.post(response["Location"], {"password": "wrong", "next": "/profile/"})
-        assert b"This is not your password." in wrong.content
+        assert b"Incorrect password." in wrong.content
         success_response = browser.post(response["Location"], {"password": PASSWORD, "next": "/profile/"})
         assert success_response["Location"] == "/profile/"
+        # The form is restored but not submitted automatically.
         page = browser.get("/profile/").content.decode()
         assert 'value="pipeline"' in page
         assert Token.objects.count() == 0
@@ -216,7 +220,7 @@ def test_htmx_request_gets_hx_redirect_to_reauthentication(ada: Person) -> None:
     assert response["HX-Redirect"].startswith("/accounts/reauthenticate/")
 
 
-def test_the_demo_shows_its_sign_ins(db: None, settings: Any, tmp_path: Any) -> None:
+def test_login_page_shows_credentials_only_in_demo_mode(db: None, settings: Any, tmp_path: Any) -> None:
     settings.MODE, settings.DATA_DIR = "demo", tmp_path
     (tmp_path / "demo-sign-ins.txt").write_text("founder@motion-mavericks.example  a-password")
     assert b"founder@motion-mavericks.example" in Client().get(LOGIN).content
@@ -224,25 +228,25 @@ def test_the_demo_shows_its_sign_ins(db: None, settings: Any, tmp_path: Any) -> 
     assert b"founder@motion-mavericks.example" not in Client().get(LOGIN).content
 
 
-class Counting(MD5PasswordHasher):
+class CountingHasher(MD5PasswordHasher):
     """Password hasher that counts its calls."""
 
-    times = 0
+    call_count = 0
 
     def encode(self, password: str, salt: str) -> str:
-        type(self).times += 1
+        type(self).call_count += 1
         return super().encode(password, salt)
 
 
 def test_unknown_email_and_wrong_password_hash_equally_often(rae: Person, settings: Any) -> None:
-    settings.PASSWORD_HASHERS = [f"{__name__}.Counting"]
+    settings.PASSWORD_HASHERS = [f"{__name__}.CountingHasher"]
     ada = PersonFactory(organisation=rae.organisation, email="ada@harbour.example")
-    costs = []
+    hash_counts = []
     for email in (ada.email, "nobody@harbour.example"):
-        before = Counting.times
+        before = CountingHasher.call_count
         Client().post(LOGIN, {"login": email, "password": "wrong"})
-        costs.append(Counting.times - before)
-    assert costs[0] == costs[1] > 0
+        hash_counts.append(CountingHasher.call_count - before)
+    assert hash_counts[0] == hash_counts[1] > 0
 
 
 def test_failed_logins_are_counted_in_database_cache(ada: Person, settings: Any) -> None:
@@ -278,7 +282,7 @@ def test_password_reset_is_limited_to_five_emails(ada: Person) -> None:
     "key", ["", "x", "short-key", "a" * 60, "django-insecure-" + "abcdefghijklmnopqrstuvwxyz0123456789"]
 )
 def test_weak_secret_key_is_rejected_outside_demo(key: str) -> None:
-    with pytest.raises(ImproperlyConfigured, match="SECRET_KEY can be guessed"):
+    with pytest.raises(ImproperlyConfigured, match="SECRET_KEY is too weak"):
         require_strong_secret_key(key, allow_weak=False)
     require_strong_secret_key(key, allow_weak=True)
 

@@ -33,17 +33,17 @@ def fail_login(email: str, times: int = 1) -> None:
 
 
 def test_sign_in_and_sign_out_are_audited_in_each_organisation(ada: Person) -> None:
-    elsewhere = PersonFactory(organisation=OrganisationFactory(slug="quay"), name="Ada at Quay", email=ada.email)
+    other_membership = PersonFactory(organisation=OrganisationFactory(slug="quay"), name="Ada at Quay", email=ada.email)
     browser = sign_in(ada, headers={"User-Agent": FIREFOX})
     browser.post("/profile/sessions/end/", {"form_organisation": str(ada.organisation_id)})
     browser.post("/accounts/logout/")
     assert list_event_texts(ada, "person.signed_in") == [
-        "Ada Admin signed in by password, with Firefox on Linux from 127.0.0.1."
+        "Ada Admin signed in with password from 127.0.0.1 (Firefox on Linux)."
     ]
-    assert list_event_texts(elsewhere, "person.signed_in") == [
-        "Ada at Quay signed in by password, with Firefox on Linux from 127.0.0.1."
+    assert list_event_texts(other_membership, "person.signed_in") == [
+        "Ada at Quay signed in with password from 127.0.0.1 (Firefox on Linux)."
     ]
-    assert list_event_texts(ada, "person.sessions_ended") == ["Ada Admin signed out in 0 other places."]
+    assert list_event_texts(ada, "person.sessions_ended") == ["Ada Admin signed out of their other sessions (0)."]
     assert list_event_texts(ada, "person.signed_out") == ["Ada Admin signed out."]
 
 
@@ -56,12 +56,13 @@ def test_first_failure_is_audited_immediately_and_repeats_are_aggregated(ada: Pe
         assert record_queued_failures() == 1
         assert record_queued_failures() == 0
     assert list_event_texts(ada, "person.sign_in_failed") == [
-        "A try to sign in as Ada Admin failed: wrong password. From 127.0.0.1.",
-        "9 tries to sign in as Ada Admin failed: wrong password. From 127.0.0.1.",
+        "An attempt to sign in as Ada Admin failed: incorrect password. Source: 127.0.0.1.",
+        "9 attempts to sign in as Ada Admin failed: incorrect password. Source: 127.0.0.1.",
     ]
 
 
 def test_login_does_same_work_for_known_and_unknown_email(ada: Person) -> None:
+    """Both failures are queued and audited later, so response times do not reveal whether an account exists."""
     fail_login(ada.email)
     fail_login("nobody@harbour.example")
     assert FailedSignIn.objects.count() == 2
@@ -76,6 +77,6 @@ def test_wrong_mfa_code_and_deactivated_sign_in_are_audited(ada: Person, rae: Pe
     lifecycle.deactivate_person(rae, by=ada)
     Client().post(LOGIN, {"login": rae.email, "password": PASSWORD})
     assert record_queued_failures() == 2
-    assert "wrong second factor" in list_event_texts(ada, "person.sign_in_failed")[0]
+    assert "two-factor authentication failed" in list_event_texts(ada, "person.sign_in_failed")[0]
     assert "deactivated" in list_event_texts(rae, "person.sign_in_failed")[0]
     assert list_event_texts(rae, "person.signed_in") == []

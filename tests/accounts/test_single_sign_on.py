@@ -52,7 +52,7 @@ def test_verified_email_signs_in_and_redirects_to_next(rae: Person, oidc_provide
     assert browser.get("/people/").status_code == 200
     assert browser.get("/profile/").context["person"] == rae
     event = Event.objects.get(kind="person.sign_in_tied")
-    assert event.text == "Rae Reliability signs in by Harbour ID from now on."
+    assert event.text == "Rae Reliability linked their Harbour ID account for sign-in."
 
 
 def test_authorization_request_has_state_nonce_and_pkce_but_no_secret(rae: Person, oidc_provider: Provider) -> None:
@@ -79,32 +79,32 @@ def test_returning_user_is_matched_by_subject_not_email(rae: Person, oidc_provid
 def test_reassigned_email_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     sign_in_with_sso()
     oidc_provider.person = Account("sub-another", "rae@harbour.example")
-    assert_sso_rejected(sign_in_with_sso(), "belongs to another account of the service")
+    assert_sso_rejected(sign_in_with_sso(), "already linked to a different SSO account")
 
 
 @pytest.mark.parametrize("verified", [False, None, "no", 0])
 def test_unverified_email_is_rejected(rae: Person, oidc_provider: Provider, verified: Any) -> None:
     oidc_provider.person.email_verified = verified
-    assert_sso_rejected(sign_in_with_sso(), "has not verified that rae@harbour.example is yours")
+    assert_sso_rejected(sign_in_with_sso(), "has not verified rae@harbour.example")
 
 
 def test_unknown_email_is_rejected_without_creating_account(rae: Person, oidc_provider: Provider) -> None:
     oidc_provider.person = Account("sub-x", "stranger@elsewhere.example")
-    assert_sso_rejected(sign_in_with_sso(), "Nobody here has the address stranger@elsewhere.example")
+    assert_sso_rejected(sign_in_with_sso(), "No account found for stranger@elsewhere.example")
     assert Person.objects.count() == 1
 
 
 def test_deactivated_person_is_rejected(ada: Person, rae: Person, oidc_provider: Provider) -> None:
     sign_in_with_sso()
     lifecycle.deactivate_person(rae, by=ada)
-    assert_sso_rejected(sign_in_with_sso(), "Your account here is deactivated")
+    assert_sso_rejected(sign_in_with_sso(), "Your account is deactivated")
 
 
 def test_inactive_user_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     assert rae.user
     rae.user.is_active = False
     rae.user.save()
-    assert_sso_rejected(sign_in_with_sso(), "Your account here is deactivated")
+    assert_sso_rejected(sign_in_with_sso(), "Your account is deactivated")
 
 
 # Invalid ID tokens
@@ -145,15 +145,15 @@ def encode_malformed(provider: Provider, claims: dict[str, Any]) -> str:
 @pytest.mark.parametrize(
     ("signer", "message"),
     [
-        (encode_unsigned, "not signed in a way that is accepted here"),
-        (sign_with_public_key_as_hmac_secret, "not signed in a way that is accepted here"),
-        (sign_with_client_secret, "not signed in a way that is accepted here"),
-        (sign_with_wrong_key, "The signature of its answer is wrong"),
-        (sign_with_unpublished_key, "a key that it does not publish"),
-        (encode_malformed, "Its answer cannot be read"),
+        (encode_unsigned, "unsupported signing algorithm"),
+        (sign_with_public_key_as_hmac_secret, "unsupported signing algorithm"),
+        (sign_with_client_secret, "unsupported signing algorithm"),
+        (sign_with_wrong_key, "has an invalid signature"),
+        (sign_with_unpublished_key, "signed with an unknown key"),
+        (encode_malformed, "token is invalid"),
     ],
 )
-def test_a_forged_signature_is_refused(
+def test_forged_signature_is_rejected(
     rae: Person, oidc_provider: Provider, signer: Callable[[Provider, dict[str, Any]], str], message: str
 ) -> None:
     oidc_provider.signer = signer
@@ -163,26 +163,29 @@ def test_a_forged_signature_is_refused(
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"nonce": "another"}, "belongs to another sign-in"),
-        ({"nonce": None}, "Its answer cannot be read"),
-        ({"aud": "another-client"}, "meant for another application"),
-        ({"aud": [CLIENT_ID, "another-client"]}, "meant for another application"),
-        ({"azp": "another-client"}, "meant for another application"),
-        ({"iss": "https://evil.example"}, "comes from another service"),
-        ({"exp": 1_000_000_000}, "is too old"),
-        ({"iat": 4_000_000_000}, "Its answer cannot be read"),
-        ({"exp": None}, "Its answer cannot be read"),
-        ({"sub": None}, "Its answer cannot be read"),
+        ({"nonce": "another"}, "nonce does not match"),
+        ({"nonce": None}, "token is invalid"),
+        ({"aud": "another-client"}, "issued for another application"),
+        ({"aud": [CLIENT_ID, "another-client"]}, "issued for another application"),
+        ({"azp": "another-client"}, "issued for another application"),
+        ({"iss": "https://evil.example"}, "token's issuer does not match"),
+        ({"exp": 1_000_000_000}, "token has expired"),
+        ({"iat": 4_000_000_000}, "token is invalid"),
+        ({"exp": None}, "token is invalid"),
+        ({"sub": None}, "token is invalid"),
     ],
 )
 def test_token_with_invalid_claims_is_rejected(
     rae: Person, oidc_provider: Provider, change: dict[str, Any], message: str
 ) -> None:
-    def spoil(claims: dict[str, Any]) -> None:
+    def apply_change(claims: dict[str, Any]) -> None:
         for name, value in change.items():
-            claims.pop(name) if value is None else claims.update({name: value})
+            if value is None:
+                del claims[name]
+            else:
+                claims[name] = value
 
-    oidc_provider.tamper_claims = spoil
+    oidc_provider.tamper_claims = apply_change
     assert_sso_rejected(sign_in_with_sso(), message)
 
 
@@ -191,9 +194,11 @@ def test_reused_authorization_code_is_rejected(rae: Person, oidc_provider: Provi
     callback_url = urlsplit(send_request(start_sso(browser)).headers["location"])
     assert browser.get(f"{callback_url.path}?{callback_url.query}").status_code == 302
     browser.post("/accounts/logout/")
+    # Replaying the callback fails because its state was consumed.
     assert_sso_rejected(
-        browser.get(f"{callback_url.path}?{callback_url.query}"), "belongs to no sign-in that was begun in this browser"
+        browser.get(f"{callback_url.path}?{callback_url.query}"), "does not match a sign-in started in this browser"
     )
+    # With a fresh state, the provider rejects the used code.
     new_state = parse_qs(urlsplit(start_sso(browser)).query)["state"][0]
     used_code = parse_qs(callback_url.query)["code"][0]
     assert_sso_rejected(browser.get(SSO_CALLBACK_PATH, {"code": used_code, "state": new_state}), "Error retrieving")
@@ -202,9 +207,7 @@ def test_reused_authorization_code_is_rejected(rae: Person, oidc_provider: Provi
 def test_callback_started_in_another_browser_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     attacker, victim = Client(), Client()
     start_sso(victim)
-    assert_sso_rejected(
-        complete_sso(victim, start_sso(attacker)), "belongs to no sign-in that was begun in this browser"
-    )
+    assert_sso_rejected(complete_sso(victim, start_sso(attacker)), "does not match a sign-in started in this browser")
 
 
 def test_pkce_rejects_code_from_another_sign_in(rae: Person, oidc_provider: Provider) -> None:
@@ -220,20 +223,22 @@ def test_callback_from_another_issuer_is_rejected(rae: Person, oidc_provider: Pr
     browser = Client()
     callback_url = urlsplit(send_request(start_sso(browser)).headers["location"])
     assert_sso_rejected(
-        browser.get(f"{callback_url.path}?{callback_url.query}&iss=https://evil.example"), "comes from another service"
+        browser.get(f"{callback_url.path}?{callback_url.query}&iss=https://evil.example"),
+        "response's issuer does not match",
     )
 
 
 def test_discovery_issuer_mismatch_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     oidc_provider.discovery = {"issuer": "https://evil.example"}
-    assert_sso_rejected(Client().post(SSO_START_PATH), "by another name than OIDC_ISSUER")
+    assert_sso_rejected(Client().post(SSO_START_PATH), "does not match OIDC_ISSUER")
 
 
 def test_userinfo_subject_mismatch_is_rejected(rae: Person, oidc_provider: Provider) -> None:
+    # Without an email claim, the portal queries the userinfo endpoint.
     oidc_provider.tamper_claims = lambda claims: claims.pop("email")
     assert sign_in_with_sso().status_code == 302
     oidc_provider.userinfo = lambda userinfo: userinfo.update(sub="sub-other")
-    assert_sso_rejected(sign_in_with_sso(), "It answered about somebody else")
+    assert_sso_rejected(sign_in_with_sso(), "userinfo response does not match the subject")
 
 
 def test_provider_on_private_ip_is_not_contacted(
@@ -247,7 +252,7 @@ def test_provider_on_private_ip_is_not_contacted(
 
 def test_cancelled_sign_in_shows_message(rae: Person, oidc_provider: Provider) -> None:
     oidc_provider.forced_error = "access_denied"
-    assert_sso_rejected(sign_in_with_sso(), "You left it before it could say who you are")
+    assert_sso_rejected(sign_in_with_sso(), "Sign-in was cancelled")
 
 
 # --- groups ---------------------------------------------------------------------------------------------------------
@@ -297,7 +302,7 @@ def test_group_sync_keeps_last_admin_and_records_event(ada: Person, rae: Person,
     assert Event.objects.filter(kind="group.not_followed").exists()
 
 
-def test_groups_of_one_organisation_give_nothing_in_another(
+def test_group_mapping_of_another_organisation_is_ignored(
     ada: Person, mallory: Person, rae: Person, oidc_provider: Provider
 ) -> None:
     map_group(mallory, "deciders", "founder")
@@ -321,16 +326,17 @@ TOKEN = {"name": "pipeline", "scopes": ["read"], "days": "30"}
 
 
 def test_sso_counts_as_reauthentication_only_with_recent_auth_time(rae: Person, oidc_provider: Provider) -> None:
+    """Creating a token redirects (302) unless the ID token has a recent `auth_time` claim."""
     oidc_provider.obeys_prompt, oidc_provider.person.authenticated_at = False, time.time() - 3600
-    old, fresh, silent = Client(), Client(), Client()
-    sign_in_with_sso(old)
-    assert old.post("/profile/tokens/", TOKEN).status_code == 302
+    stale_browser, recent_browser, no_auth_time_browser = Client(), Client(), Client()
+    sign_in_with_sso(stale_browser)
+    assert stale_browser.post("/profile/tokens/", TOKEN).status_code == 302
     oidc_provider.tamper_claims = lambda claims: claims.pop("auth_time")
-    sign_in_with_sso(silent)
-    assert silent.post("/profile/tokens/", TOKEN).status_code == 302
+    sign_in_with_sso(no_auth_time_browser)
+    assert no_auth_time_browser.post("/profile/tokens/", TOKEN).status_code == 302
     oidc_provider.tamper_claims, oidc_provider.person.authenticated_at = (lambda claims: None), time.time()
-    sign_in_with_sso(fresh)
-    assert fresh.post("/profile/tokens/", TOKEN).status_code == 201
+    sign_in_with_sso(recent_browser)
+    assert recent_browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
 def test_passwordless_user_reauthenticates_by_sso_and_keeps_form(rae: Person, oidc_provider: Provider) -> None:
@@ -358,7 +364,7 @@ def test_reauthentication_fails_if_provider_ignores_prompt(rae: Person, oidc_pro
     sign_in_with_sso(browser)
     response = sign_in_with_sso(browser, next="/profile/")
     assert response.status_code == 403
-    assert b"did not ask again who you are" in response.content
+    assert b"did not confirm a new sign-in" in response.content
     assert browser.post("/profile/tokens/", TOKEN).status_code == 302
 
 
@@ -367,11 +373,11 @@ def test_reauthentication_as_another_user_is_rejected(ada: Person, rae: Person, 
     browser = sign_in(ada)
     response = sign_in_with_sso(browser, next="/profile/")
     assert response.status_code == 403
-    assert b"named somebody else" in response.content
+    assert b"does not match the signed-in user" in response.content
     assert browser.get("/profile/").context["person"] == ada
 
 
-# --- in a real browser, to another site and back ----------------------------------------------------------------------
+# Browser test
 
 
 @pytest.mark.story
@@ -387,4 +393,4 @@ def test_sso_round_trip_in_browser(
         expect(page.get_by_role("heading", name="Rae Reliability")).to_be_visible()
         page.goto("/accounts/reauthenticate/?next=/people/")
         page.get_by_role("button", name="Sign in again with Harbour ID").click()
-        expect(page.get_by_role("heading", level=1, name="People")).to_be_visible()
+        expect(page.get_by_role("heading", level=1, name="Users")).to_be_visible()

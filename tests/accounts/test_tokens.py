@@ -103,37 +103,41 @@ def test_other_users_cannot_see_or_revoke_token(ada: Person, rae: Person, sam: P
 
 def test_admin_can_revoke_another_persons_token(ada: Person, rae: Person) -> None:
     first_token, second_token = TokenFactory(person=rae, name="one"), TokenFactory(person=rae, name="other")
+    # API: revoking another user's token needs the admin scope.
     assert str(first_token.pk) in make_api_client(ada, "read").get(TOKENS).content.decode()
     assert make_api_client(ada, "read", "write").delete(f"{TOKENS}/{first_token.pk}").status_code == 403
     assert make_api_client(ada).delete(f"{TOKENS}/{first_token.pk}").status_code == 204
+    # UI: revoke the second token from Rae's page.
     browser = sign_in(ada)
     assert "Revoke other" in browser.get(f"/people/{rae.pk}/").content.decode()
     assert browser.post(f"/people/tokens/{second_token.pk}/revocation/")["Location"] == f"/people/{rae.pk}/"
     assert [Client(headers=token.header).get(TOKENS).status_code for token in (first_token, second_token)] == [401, 401]
     audit_text = Event.objects.filter(kind="token.revoked").order_by("seq").values_list("text", flat=True)
-    assert list(audit_text) == [f"Ada Admin revoked the token {name} of Rae Reliability." for name in ("one", "other")]
+    assert list(audit_text) == [
+        f"Ada Admin revoked the token {name} owned by Rae Reliability." for name in ("one", "other")
+    ]
 
 
 def test_password_change_warns_and_revokes_tokens(ada: Person, rae: Person) -> None:
     token, other_token = TokenFactory(person=ada), TokenFactory(person=rae)
     browser, new_password = sign_in(ada), "another horse, another staple"
-    assert "ends your tokens" in browser.get("/accounts/password/change/").content.decode()
+    assert "revokes your API tokens" in browser.get("/accounts/password/change/").content.decode()
     browser.post(
         "/accounts/password/change/", {"oldpassword": PASSWORD, "password1": new_password, "password2": new_password}
     )
     assert Client(headers=token.header).get(TOKENS).status_code == 401
     assert Client(headers=other_token.header).get(TOKENS).status_code == 200
     audit_text = Event.objects.get(kind="person.password_changed").text
-    assert audit_text == "Ada Admin chose a new password. Other sessions and 1 token ended."
+    assert audit_text == "Ada Admin changed their password. Other sessions and 1 token were revoked."
 
 
 def test_approve_token_expires_within_90_days(rae: Person) -> None:
-    latest = timezone.now() + timedelta(days=90, minutes=1)
-    late = (timezone.now() + timedelta(days=365)).isoformat()
-    for body in ({"name": "a", "scopes": ["approve"]}, {"name": "b", "scopes": ["approve"], "expires_at": late}):
-        assert Token.objects.get(pk=post(make_api_client(rae), body).json()["id"]).expires_at < latest
-    Token.objects.filter(pk=TokenFactory(person=rae).pk).update(expires_at=None)  # as an earlier version made it
-    assert "May approve for ever" in sign_in(rae).get("/profile/").content.decode()
+    max_expiry = timezone.now() + timedelta(days=90, minutes=1)
+    in_one_year = (timezone.now() + timedelta(days=365)).isoformat()
+    for body in ({"name": "a", "scopes": ["approve"]}, {"name": "b", "scopes": ["approve"], "expires_at": in_one_year}):
+        assert Token.objects.get(pk=post(make_api_client(rae), body).json()["id"]).expires_at < max_expiry
+    Token.objects.filter(pk=TokenFactory(person=rae).pk).update(expires_at=None)  # a legacy token
+    assert "can approve and never expires" in sign_in(rae).get("/profile/").content.decode()
 
 
 def test_expiry_in_past_is_rejected(ada: Person) -> None:
@@ -146,6 +150,7 @@ def test_wrong_secrets_are_throttled_per_token_and_ip(ada: Person) -> None:
     guesser = make_bearer_client(f"rb_{token.prefix}_{'0' * 64}")
     statuses = [guesser.get("/api/v1/people").status_code for _ in range(11)]
     assert statuses == [401] * 10 + [429]
+    # The valid secret is now blocked from this IP address only. Other tokens are unaffected.
     assert Client(headers=token.header).get("/api/v1/people").status_code == 429
     assert Client(headers=token.header, REMOTE_ADDR="192.0.2.7").get("/api/v1/people").status_code == 200
     assert Client(headers=TokenFactory(person=ada).header).get("/api/v1/people").status_code == 200
@@ -157,10 +162,10 @@ def test_unknown_tokens_are_throttled(db: None) -> None:
     assert int(responses[-1]["Retry-After"]) > 0
 
 
-# --- groups of the sign-in service ---------------------------------------------------------------------------------
+# --- SSO group mappings ---------------------------------------------------------------------------------------------
 
 
-def test_groups_are_mapped_by_the_api(ada: Person) -> None:
+def test_group_mappings_are_managed_through_api(ada: Person) -> None:
     client = make_api_client(ada)
     response = post(client, {"group": "deciders", "role": "founder"}, MAPPINGS)
     assert response.status_code == 201
@@ -175,7 +180,7 @@ def test_groups_are_mapped_by_the_api(ada: Person) -> None:
     ]
 
 
-def test_groups_are_mapped_on_the_page(ada: Person, rae: Person) -> None:
+def test_group_mappings_are_managed_in_ui(ada: Person, rae: Person) -> None:
     browser = sign_in(ada)
     assert browser.post("/people/groups/", {"group": "readers", "role": "auditor"}).status_code == 302
     assert b"readers" in browser.get("/people/groups/").content

@@ -46,7 +46,7 @@ from tests.rollbacks.conftest import Scenario, scenario
 __all__ = ["scenario"]
 
 PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>|\{(\w+)\}")
-EXCLUDED_VIEWS = {"account_logout", "accounts:switch"}  # these end the reader's own visit
+EXCLUDED_VIEWS = {"account_logout", "accounts:switch"}  # these would end or switch the test's session
 # Object kind by URL prefix. Every new URL must be listed here or in UNSCOPED_PREFIXES.
 OBJECT_KIND_BY_PREFIX = {
     "/incidents/": "incident",
@@ -83,27 +83,27 @@ UNSCOPED_PREFIXES = (
     "/roles/",
     "/tokens/",
     "/group-mappings/",
-    "/waiting-updates/",  # of an incident; made only together with its question, and found as everything else is
+    "/waiting-updates/",  # incident-scoped; created only with an approval request and looked up the same way
     "/profile/",
     "/set-up/",
     "/playbooks/",
     "/connections/",
-    "/production/",  # what a connection acts on; only for administrators
+    "/production/",  # a connection's target; administrators only
     "/hooks/",
     "/gallery/",
     "/s/",  # the link is the credential
     "/on-call/",  # organisation-wide
     "/covers/",
     "/severities/",
-    "/routes/",  # of the whole organisation; only administrators see them
+    "/routes/",  # organisation-wide; administrators only
     "/drills/of/",  # a playbook
     "/drills/calendars/",
     "/drill-calendars/",
-    "/figures/",  # the name of a measure
-    "/pickers/",  # the name of a kind of things; tests/accounts/test_pickers.py looks at what each of them finds
+    "/figures/",  # a metric name
+    "/pickers/",  # a picker name; covered by tests/accounts/test_pickers.py
     "/maintenance/",  # public
-    "/subscriptions/",  # the signature in the mail is the proof
-    "/subscribers/",  # of the whole organisation; only administrators see them
+    "/subscriptions/",  # authorised by the signed link in the email
+    "/subscribers/",  # organisation-wide; administrators only
     "/chat-accounts/",  # the user's own
     "/messages/",  # they redirect to a page that checks access
 )
@@ -165,14 +165,14 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
     return {name: str(row.pk) for name, row in rows.items()}
 
 
-def create_schedule_rows(stage: Scenario) -> dict[str, Any]:
+def create_schedule_rows(scenario: Scenario) -> dict[str, Any]:
     """Create a reservation and a release window in the hidden environment."""
-    common_fields = {"organisation": stage.organisation, "environment": stage.environment}
+    common_fields = {"organisation": scenario.organisation, "environment": scenario.environment}
     now = timezone.now()
     soon = now + timedelta(hours=1)
     return {
         "occupancy": Reservation.objects.create(
-            **common_fields, person=stage.ava, reason="For the portal alone", until=soon
+            **common_fields, person=scenario.ava, reason="For the portal alone", until=soon
         ),
         "window": ReleaseWindow.objects.create(
             **common_fields, name="For the portal alone", starts_at=now, ends_at=soon
@@ -181,16 +181,16 @@ def create_schedule_rows(stage: Scenario) -> dict[str, Any]:
 
 
 @transaction.atomic
-def create_monitoring_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
+def create_monitoring_rows(scenario: Scenario, rollback: Any) -> dict[str, Any]:
     """Create a watch, an alert rule and a drill in the hidden environment."""
-    common_fields = {"organisation": stage.organisation, "environment": stage.environment}
+    common_fields = {"organisation": scenario.organisation, "environment": scenario.environment}
     playbook, marker = rollback.revision.playbook, "For the portal alone"
     rows = {
         "watch": Watch.objects.create(
             **common_fields,
             playbook=playbook,
             severity="P1",
-            person=stage.rae,
+            person=scenario.rae,
             next_check_at=timezone.now(),
             problem=marker,
         ),
@@ -199,60 +199,62 @@ def create_monitoring_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
             **common_fields, playbook=playbook, day=timezone.localdate(), state="held", outcome="worked", lessons=marker
         ),
     }
-    return record_audit_events(stage, rows)
+    return record_audit_events(scenario, rows)
 
 
 @transaction.atomic
-def create_approval_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
+def create_approval_rows(scenario: Scenario, rollback: Any) -> dict[str, Any]:
     """Create an approval rule, a pending acknowledgement and a break-glass session."""
-    common_fields = {"organisation": stage.organisation}
-    Organisation.objects.filter(pk=stage.organisation.pk).update(break_glass_allowed=True)
-    now, environment, approval_request = rollback.proposed_at, stage.environment, rollback.approval_request
+    common_fields = {"organisation": scenario.organisation}
+    Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    now, environment, approval_request = rollback.proposed_at, scenario.environment, rollback.approval_request
     marker = "For the portal alone"
     rows = {
         "rule": Rule.objects.create(
             **common_fields, name=marker, environment=environment, required_approvers={"all_of": ["cto"]}
         ),
         "debt": PendingAcknowledgement.objects.create(
-            **common_fields, approval_request=approval_request, person=stage.ava, reason=marker, due_at=now
+            **common_fields, approval_request=approval_request, person=scenario.ava, reason=marker, due_at=now
         ),
         "glass": BreakGlass.objects.create(
-            **common_fields, person=stage.ava, environment=environment, reason=marker, opened_at=now, ends_at=now
+            **common_fields, person=scenario.ava, environment=environment, reason=marker, opened_at=now, ends_at=now
         ),
     }
-    return record_audit_events(stage, rows)
+    return record_audit_events(scenario, rows)
 
 
-def record_audit_events(stage: Scenario, rows: dict[str, Any]) -> dict[str, Any]:
+def record_audit_events(scenario: Scenario, rows: dict[str, Any]) -> dict[str, Any]:
     """Record the audit events that Postgres requires for directly created rows."""
     for row in rows.values():
-        record_event(NOTE_ADDED, row, by=SYSTEM, incident=stage.incident, note="For the portal alone")
+        record_event(NOTE_ADDED, row, by=SYSTEM, incident=scenario.incident, note="For the portal alone")
     return rows
 
 
 def create_shop_only_person(
-    stage: Scenario, shop: Any, global_permissions: set[str], slug: str = "shop-crew"
+    scenario: Scenario, shop: Any, global_permissions: set[str], slug: str = "shop-crew"
 ) -> Person:
     """Create a person who sees only the shop and has the given global permissions."""
     role = RoleFactory(
-        organisation=stage.organisation, slug=slug, name=slug, permission_codes=sorted(global_permissions)
+        organisation=scenario.organisation, slug=slug, name=slug, permission_codes=sorted(global_permissions)
     )
     role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
-        organisation=stage.organisation,
+        organisation=scenario.organisation,
         role=role,
         permission_codes=sorted(permission_codes.SCOPED_PERMISSIONS),
         service=shop.service,
     )
     grants.sync_permissions([role])
-    person = PersonFactory(organisation=stage.organisation, name="Nell", email="nell@mavericks.example", roles=[slug])
+    person = PersonFactory(
+        organisation=scenario.organisation, name="Nell", email="nell@mavericks.example", roles=[slug]
+    )
     return Person.objects.select_related("user", "organisation").get(pk=person.pk)
 
 
 @pytest.fixture(
     params=[frozenset(), permission_codes.ALL_PERMISSIONS - {permission_codes.SEE}],
-    ids=["only there", "everything else everywhere"],
+    ids=["no other permissions", "all other permissions"],
 )
 def nell(request: Any, scenario: Scenario, shop: Any) -> Person:
     """A person who sees only the shop, with either no other permissions or all of them."""
@@ -285,7 +287,7 @@ def get_object_kind(path: str) -> str:
     if path.startswith(UNSCOPED_PREFIXES):
         return ""
     kinds = [kind for prefix, kind in sorted(OBJECT_KIND_BY_PREFIX.items()) if path.startswith(prefix)]
-    assert kinds, f"say in NAMED or IN_NO_SERVICE what {path} names"
+    assert kinds, f"add {path} to OBJECT_KIND_BY_PREFIX or UNSCOPED_PREFIXES"
     return kinds[-1]
 
 
@@ -305,12 +307,13 @@ def normalise_response(response: Any, name: str) -> tuple[int, str]:
     )
 
 
-def list_hidden_strings(stage: Scenario, hidden: dict[str, str]) -> list[str]:
+def list_hidden_strings(scenario: Scenario, hidden: dict[str, str]) -> list[str]:
+    """Return the IDs and text of the portal service that a shop-only user must never see."""
     return [
         *hidden.values(),
-        stage.incident.title,
-        stage.bad.version,
-        stage.good.version,
+        scenario.incident.title,
+        scenario.bad.version,
+        scenario.good.version,
         "Portal stands still",
         "Count the rows",
         "For the portal alone",
@@ -337,7 +340,7 @@ def test_pages_respond_identically_for_hidden_and_unknown_ids(
                 diff = set(hidden_response[1].splitlines()) ^ set(unknown_response[1].splitlines())
                 failures.append((name, method, hidden_response[0], unknown_response[0], sorted(diff)[:3]))
     assert failures == []
-    assert checked_count > 60
+    assert checked_count > 60  # guards against the loop skipping everything
 
 
 def test_api_responds_identically_for_hidden_and_unknown_ids(
@@ -360,7 +363,7 @@ def test_api_responds_identically_for_hidden_and_unknown_ids(
         if responses[0] != responses[1] or responses[0][0] not in {403, 404, 422}:
             failures.append((method, path, kind, responses))
     assert failures == []
-    assert checked_count > 20
+    assert checked_count > 20  # guards against the loop skipping everything
 
 
 def test_no_page_leaks_hidden_data(
@@ -378,6 +381,7 @@ def test_no_page_leaks_hidden_data(
 
 
 def test_unrestricted_user_sees_all_hidden_data(scenario: Scenario, shop: Any, hidden_ids: dict[str, str]) -> None:
+    """Control for the leak test: each hidden string does appear on some page for a user who may see it."""
     browser, client = sign_in(scenario.rae), make_api_client(scenario.rae)
     missing = set(list_hidden_strings(scenario, hidden_ids))
     for _, text in fetch_all_pages(browser, client, {**hidden_ids, "slug": "portal"}, scenario):
@@ -409,7 +413,7 @@ def test_hidden_service_in_request_is_unknown_reference(
         body = {"title": "x", "severity": "P1", "service": service, "environment": "production"}
         create_response = client.post("/api/v1/incidents", body, content_type="application/json")
         assert (create_response.status_code, create_response.json()["code"]) == (422, "unknown_reference")
-        assert create_response.json()["detail"] == "service: there is no such thing here."
+        assert create_response.json()["detail"] == "service: not found."
 
 
 def test_audit_log_requires_full_visibility(scenario: Scenario, nell: Person) -> None:
@@ -417,17 +421,16 @@ def test_audit_log_requires_full_visibility(scenario: Scenario, nell: Person) ->
     assert make_api_client(nell).get("/api/v1/audit").status_code == 403
 
 
-def test_a_stream_ends_when_its_reader_no_longer_sees_the_service(scenario: Scenario, shop: Any, nell: Person) -> None:
-    watched = shop.service.incidents.get()
-    follows, forbidden = (
-        streams.build_access_check(nell, streams.INTERNAL, watched),
-        streams.build_access_check(nell, streams.EXTERNAL, scenario.incident),
-    )
-    assert follows()
-    assert not forbidden()
+def test_stream_access_check_fails_after_visibility_is_revoked(scenario: Scenario, shop: Any, nell: Person) -> None:
+    shop_incident = shop.service.incidents.get()
+    can_follow_shop = streams.build_access_check(nell, streams.INTERNAL, shop_incident)
+    can_follow_portal = streams.build_access_check(nell, streams.EXTERNAL, scenario.incident)
+    assert can_follow_shop()
+    assert not can_follow_portal()
+
     Grant.objects.filter(role__assignments__person=nell).delete()
     grants.sync_permissions(nell.roles.all())
-    assert not follows()
+    assert not can_follow_shop()
 
 
 def test_rendering_is_keyed_by_visibility(
@@ -455,10 +458,10 @@ def test_service_token_sees_whole_organisation(scenario: Scenario, hidden_ids: d
 
 
 def fetch_all_pages(
-    browser: Client, client: Client, path_ids: dict[str, str], stage: Scenario
+    browser: Client, client: Client, path_ids: dict[str, str], scenario: Scenario
 ) -> Iterator[tuple[str, str]]:
     """Yield (path, body) for each parameterised page and GET operation with a known ID or no service scope."""
-    connection = stage.environment.connections.first()
+    connection = scenario.environment.connections.first()
     assert connection is not None
     for name, path in [*((method, path) for method, path in OPERATIONS if method == "get"), *PAGES]:
         kind = get_object_kind(path) if PARAMETER.search(path) else ""

@@ -32,7 +32,7 @@ class Team:
     ada: Person
 
     def request_approval(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> ApprovalRequest:
-        """Create an approval request as Rae."""
+        """Create an approval request as Rae, titled "Do it". By default Ava and Cleo must both approve."""
         defaults = {
             "organisation": self.organisation,
             "kind": "test.question",

@@ -22,6 +22,7 @@ from tests.html import compact_html
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
     (acknowledgement,) = team.request_approval({}, told_after=["founder"]).pending_acknowledgements.all()
+    # RG011: the row is immutable and cannot be deleted.
     changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"reason": "x"}]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
@@ -29,6 +30,7 @@ def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
         assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG011"
     with pytest.raises(DatabaseError), transaction.atomic():
         acknowledgement.delete()
+    # RG012: acknowledging requires an audit event in the same transaction.
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG012"
@@ -37,6 +39,7 @@ def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
             events.ACKNOWLEDGEMENT_REQUIRED, acknowledgement.approval_request, by=team.ava, names="x", title="x"
         )
         PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=database_now())
+    # An acknowledgement cannot be undone.
     with pytest.raises(DatabaseError), transaction.atomic():
         PendingAcknowledgement.objects.filter(pk=acknowledgement.pk).update(acknowledged_at=None)
 
@@ -68,7 +71,7 @@ def test_overdue_event_is_recorded_once_for_active_people(team: Any) -> None:
     Person.objects.filter(pk=team.cleo.pk).update(active=False)
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     (event,) = Event.objects.filter(kind=events.ACKNOWLEDGEMENT_OVERDUE.name)
-    assert event.text == "Ava has not acknowledged: Do it"
+    assert event.text == "Acknowledgement from Ava is overdue: Do it"
     cleo_ack.refresh_from_db()
     assert cleo_ack.overdue_recorded_at is None
 
@@ -85,21 +88,21 @@ def test_incident_shows_pending_acknowledgement_count(team: Any) -> None:
     first_ack, _ = create_acknowledgements(team, incident=incident)
     browser = sign_in(team.rae)
     page = compact_html(browser.get(incident.get_absolute_url()))
-    assert "2 people must still acknowledge" in page
+    assert "2 pending acknowledgements" in page
     acknowledgements.acknowledge(first_ack, by=team.ava)
-    assert "1 person must still acknowledge" in compact_html(browser.get(incident.get_absolute_url()))
+    assert "1 pending acknowledgement" in compact_html(browser.get(incident.get_absolute_url()))
 
 
 def test_page_lists_own_acknowledgements_until_confirmed(team: Any) -> None:
     own_ack, other_ack = create_acknowledgements(team)
     browser = sign_in(team.ava)
     page = browser.get("/approvals/").content.decode()
-    assert "To acknowledge" in page
+    assert "Pending acknowledgements" in page
     assert f"/approvals/debts/{own_ack.pk}/" in page
     assert str(other_ack.pk) not in page
     assert browser.post(f"/approvals/debts/{other_ack.pk}/acknowledgement/").status_code == 403
     assert browser.post(f"/approvals/debts/{own_ack.pk}/acknowledgement/").status_code == 302
-    assert "To acknowledge" not in browser.get("/approvals/").content.decode()
+    assert "Pending acknowledgements" not in browser.get("/approvals/").content.decode()
 
 
 def test_api_lists_and_confirms_only_own_acknowledgements(team: Any) -> None:

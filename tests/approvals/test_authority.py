@@ -52,6 +52,7 @@ def production(team: Any) -> Any:
 
 @pytest.fixture
 def portal(team: Any) -> None:
+    """Publish two playbooks, portal-rollback and portal-restore. Both need a founder and a client success lead."""
     for text in (PLAYBOOK, RESTORE):
         draft = lifecycle.create_draft(team, by=SYSTEM, content=text)
         lifecycle.publish(draft, by=SYSTEM, comment="For the test")
@@ -78,15 +79,16 @@ def test_preview_lists_approvers_and_contacts_per_slot(team: Any, production: An
     assert preview.is_satisfiable
     assert preview.slots[0].candidates[0].phone == "+61 400 000 001"
     assert preview.policy_decision.explanation == (
-        "Founder and Client Success Lead must approve: “Portal rollback, revision 1” asks for it."
+        "Founder and Client Success Lead must approve: required by “Portal rollback, revision 1”."
     )
+    # Each is the only member of a required role, so neither could approve a request of their own.
     assert sorted(person.name for person in preview.blocking_requesters) == ["Josh", "Mia"]
 
 
 def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
     preview = get_preview(team, production, procedure="portal-rollback")
-    assert [slot.gap for slot in preview.slots] == ["", "Nobody holds this role."]
+    assert [slot.gap for slot in preview.slots] == ["", "This role has no members."]
     assert not preview.is_satisfiable
     assert preview.blocking_requesters == ()
 
@@ -95,11 +97,11 @@ def test_person_with_two_roles_fills_only_one_slot(team: Any, production: Any, p
     PersonFactory(organisation=team, name="Both", roles=["founder", "client-success-lead"])
     preview = get_preview(team, production, procedure="portal-rollback")
     assert [bool(slot.gap) for slot in preview.slots].count(True) == 1
-    assert "needed for another seat" in "".join(slot.gap for slot in preview.slots)
+    assert "needed for other required approvals" in "".join(slot.gap for slot in preview.slots)
 
 
 def test_production_restore_requires_restore_permission(team: Any, ada: Any, production: Any, portal: None) -> None:
-    """The title alone is not enough."""
+    """Being named in the rule is not enough: an engineering lead lacks the permission to approve restores."""
     create_rule(
         team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "any_of": ["cto", "engineering-lead"]}
     )
@@ -122,7 +124,7 @@ def test_substitutes_are_listed_but_do_not_close_gap(team: Any, production: Any,
     Substitute.objects.create(organisation=team, role=role, person=substitute)
     slot = get_preview(team, production, procedure="portal-rollback").slots[1]
     assert (list_names(slot.candidates), list_names(slot.substitutes)) == ([], ["Tom"])
-    assert slot.gap == "Nobody holds this role. Only a substitute can, once the time is up."
+    assert slot.gap == "This role has no members. Only a backup approver can approve, once the request is overdue."
 
 
 def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada: Any) -> None:
@@ -136,7 +138,7 @@ def test_escalation_policy_comes_from_strictest_rule_that_has_one(
     team: Any, ada: Any, production: Any, portal: None
 ) -> None:
     levels = [{"minutes": 5, "roles": ["on-call-engineer"]}, {"minutes": 15, "roles": ["cto", "founder"]}]
-    create_rule(team, by=ada, rule_input={"name": "Ladder", "any_of": ["cto", "founder"], "ladder": levels})
+    create_rule(team, by=ada, rule_input={"name": "Escalation", "any_of": ["cto", "founder"], "ladder": levels})
     preview = get_preview(team, production, procedure="portal-rollback")
     assert preview.policy_decision.name == "Portal rollback, revision 1"
     assert preview.escalation_levels == ("After 5 minutes: On-Call Engineer", "After 15 minutes: CTO or Founder")
@@ -174,19 +176,19 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     page = browser.get(f"/authority/?procedure=portal-rollback&severity=P1&environment={production.pk}")
     text = compact_html(page)
     assert page.status_code == 200
-    assert "It cannot be approved now" in text
-    assert "Nobody holds this role." in text
+    assert "Not enough eligible approvers" in text
+    assert "This role has no members." in text
     assert 'href="mailto:mia@team.example"' in text
-    assert "no telephone number" in text
+    assert "no phone number" in text
     body = client.get(
         "/api/v1/authority?procedure=portal-rollback&severity=P1&service=portal&environment=production"
     ).json()
     assert (body["possible"], body["because"]) == (
         False,
-        "Founder and Client Success Lead must approve: “Portal rollback, revision 1” asks for it.",
+        "Founder and Client Success Lead must approve: required by “Portal rollback, revision 1”.",
     )
     assert body["seats"][0]["people"][0]["person"] == "mia@team.example"
-    assert body["seats"][1]["gap"] == "Nobody holds this role."
+    assert body["seats"][1]["gap"] == "This role has no members."
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,7 @@
-"""Break-glass: time-limited, restricted to one environment, and reviewed before reuse."""
+"""Break-glass: time-limited, restricted to one environment, and reviewed before reuse.
+
+Trigger SQLSTATEs: RG011 is an immutable row, RG015 a break-glass violation, and RG018 missing approvals.
+"""
 
 from __future__ import annotations
 
@@ -70,6 +73,7 @@ def test_database_rejects_break_glass_when_disabled(team: Any) -> None:
 
 
 def test_database_forces_thirty_minute_duration(enabled_team: Any) -> None:
+    """The helper requests a two-day window, which the trigger overrides."""
     before = database_now()
     row = insert_break_glass(enabled_team)
     assert before <= row.opened_at <= database_now()
@@ -85,14 +89,17 @@ def test_database_allows_only_early_end_and_review_updates(enabled_team: Any) ->
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         row.delete()
     assert get_sqlstate(exc_info) == "RG011"
+    # A review needs text.
     with pytest.raises(DatabaseError) as exc_info:
         update_break_glass(enabled_team, row, reviewed_at=database_now(), reviewed_by=enabled_team.ava)
     assert get_sqlstate(exc_info) == "RG015"
+    # Ending the session early is allowed.
     update_break_glass(enabled_team, row, ends_at=row.opened_at + timedelta(minutes=1))
 
 
 def test_database_requires_independent_review_before_reuse(enabled_team: Any) -> None:
     row = insert_break_glass(enabled_team)
+    # A second session is rejected while the first is unreviewed, and Rae cannot review her own.
     with pytest.raises(IntegrityError):
         insert_break_glass(enabled_team)
     with pytest.raises(IntegrityError):
@@ -135,7 +142,7 @@ def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) 
     assert (acknowledgement.person, acknowledgement.role, acknowledgement.reason) == (
         enabled_team.ava,
         "founder",
-        "Rae acted alone: All are on a plane",
+        "Rae used break-glass: All are on a plane",
     )
     event_texts = [event.text for event in Event.objects.filter(kind__startswith="break_glass").order_by("pk")]
     assert event_texts == [
@@ -147,13 +154,16 @@ def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) 
 
 def test_break_glass_is_limited_to_requester_environment_and_duration(enabled_team: Any, kind: str) -> None:
     break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
+    # The active session is reused in the same environment, without a new reason.
     assert start_with_break_glass(enabled_team, enabled_team.request_approval(), reason="") == break_glass
+    # It does not cover another environment or another user.
     other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
     with pytest.raises(ForbiddenError) as exc_info:
         start_with_break_glass(enabled_team, enabled_team.request_approval(environment=other))
-    assert "nobody has reviewed that yet" in exc_info.value.message
+    assert "unavailable until another user reviews" in exc_info.value.message
     with pytest.raises(ForbiddenError):
         start_with_break_glass(enabled_team, enabled_team.request_approval(), by=enabled_team.ava)
+    # Once it has ended, it must be reviewed before the next use.
     update_break_glass(enabled_team, break_glass, ends_at=database_now())
     with pytest.raises(ForbiddenError):
         start_with_break_glass(enabled_team, enabled_team.request_approval(), reason="again")
@@ -178,7 +188,7 @@ def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
     approval_request = team.request_approval()
     with pytest.raises(ForbiddenError) as exc_info:
         start_with_break_glass(team, approval_request)
-    assert exc_info.value.message == "Break-glass is switched off here. An administrator can allow it."
+    assert exc_info.value.message == "Break-glass is disabled for this organisation. An administrator can enable it."
     with pytest.raises(ForbiddenError):
         lifecycle.open_session(team.environment, by=team.rae, reason="x")
 
@@ -186,7 +196,7 @@ def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
 def test_unsupported_request_kind_is_forbidden(enabled_team: Any) -> None:
     with pytest.raises(ForbiddenError) as exc_info:
         start_with_break_glass(enabled_team, enabled_team.request_approval())
-    assert "Only a rollback can be started without approval" in exc_info.value.message
+    assert "can only be used to start a rollback" in exc_info.value.message
 
 
 def test_decided_request_cannot_use_break_glass(enabled_team: Any, kind: str) -> None:
@@ -235,18 +245,19 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
     break_glass = insert_break_glass(enabled_team)
     other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
     valid_request = enabled_team.request_approval()
-    requests_by_case = {
-        "": valid_request,
-        "not its environment": enabled_team.request_approval(environment=other),
+    mismatched_requests = {
+        "other environment": enabled_team.request_approval(environment=other),
         "no environment": enabled_team.request_approval(environment=None),
-        "not its person": enabled_team.request_approval(requester=enabled_team.ada),
+        "other requester": enabled_team.request_approval(requester=enabled_team.ada),
     }
-    for approval_request in requests_by_case.values():
+    for approval_request in (valid_request, *mismatched_requests.values()):
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
-    assert {name: try_consume_votes(approval_request) for name, approval_request in requests_by_case.items()} == {
-        name: "RG018" if name else "" for name in requests_by_case
-    }
-    assert try_consume_votes(enabled_team.request_approval()) == "RG018"
+    assert try_consume_votes(valid_request) == ""
+    for case, approval_request in mismatched_requests.items():
+        assert try_consume_votes(approval_request) == "RG018", case
+    assert try_consume_votes(enabled_team.request_approval()) == "RG018"  # not linked to the session
+
+    # The valid request stops counting when its requester is deactivated or the session ends.
     Person.objects.filter(pk=enabled_team.rae.pk).update(active=False)
     assert try_consume_votes(valid_request) == "RG018"
     Person.objects.filter(pk=enabled_team.rae.pk).update(active=True)
@@ -268,8 +279,8 @@ def test_break_glass_link_cannot_be_cleared_or_set_after_decision(enabled_team: 
 
 def test_concurrent_opens_create_one_session(enabled_team: Any) -> None:
     actions = [partial(lifecycle.open_session, enabled_team.environment, by=enabled_team.rae, reason="x")] * 8
-    with race_pool(8) as crowd:
-        outcomes = crowd.run_simultaneously(*actions)
+    with race_pool(8) as pool:
+        outcomes = pool.run_simultaneously(*actions)
     assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"review_missing"})
     assert BreakGlass.objects.count() == 1
 
@@ -288,8 +299,8 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     rollback.refresh_from_db()
     assert rollback.state == "queued"
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Started without approval, by break-glass" in page
-    assert "Must acknowledge" in page
+    assert "Started without approval (break-glass)" in page
+    assert "Required acknowledgements" in page
     assert {acknowledgement.person for acknowledgement in approval_request.pending_acknowledgements.all()} == {
         scenario.ava,
         scenario.cleo,
@@ -327,16 +338,16 @@ def test_api_lists_reviews_and_disables_break_glass(enabled_team: Any, kind: str
     path = f"/api/v1/break-glass/{break_glass.pk}/review"
     assert make_api_client(enabled_team.rae, "write").post(path, {"review": "x"}, "application/json").status_code == 403
     assert client.post(path, {"review": "Right"}, "application/json").json()["review"] == "Right"
-    switch = "/api/v1/break-glass/permission"
-    assert client.post(switch, {"allowed": False}, "application/json").status_code == 403
+    settings_path = "/api/v1/break-glass/permission"
+    assert client.post(settings_path, {"allowed": False}, "application/json").status_code == 403
     admin = make_api_client(PersonFactory(organisation=enabled_team.organisation, roles=["admin"]), "admin")
-    assert admin.post(switch, {"allowed": False}, "application/json").json()["allowed"] is False
+    assert admin.post(settings_path, {"allowed": False}, "application/json").json()["allowed"] is False
     assert not Organisation.objects.get(pk=enabled_team.organisation.pk).break_glass_allowed
 
 
 def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) -> None:
     """Exactly one of the two wins."""
-    win_counts = {"alone": 0, "voted": 0}
+    win_counts = {"break_glass": 0, "voted": 0}
     with race_pool(2) as pair:
         for number in range(9):
             approval_request = enabled_team.request_approval({"all_of": ["founder"]})
@@ -359,7 +370,7 @@ def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) 
                 == approval_request.pending_acknowledgements.exists()
             )
             assert approval_request.votes.filter(consumed_at=None).count() == 0
-            win_counts["alone" if start_outcome else "voted"] += 1
+            win_counts["break_glass" if start_outcome else "voted"] += 1
             if start_outcome:
                 assert vote_outcome.error_code == "decided"
                 lifecycle.review(start_outcome.value, by=enabled_team.cleo, text="Right")

@@ -79,60 +79,61 @@ def get_or_create_service(team: Organisation) -> Service:
 
 
 Action = Callable[[Organisation, Person], Any]
+# Each entry is (make the change, check whether it has taken effect).
 LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
-    "a second account": (
+    "invite an approver": (
         lambda team, ada: lifecycle.add_person(team, email="h@x.example", name="Helper", roles=["founder"], by=ada),
         helper_can_approve,
     ),
-    "a role": (
+    "assign a role": (
         lambda team, ada: lifecycle.assign_role(get_or_create_helper(team), get_role(team, "founder"), by=ada),
         helper_can_approve,
     ),
-    "the rights of a role": (
+    "extend a role": (
         lambda team, ada: (
             changes.change_role(get_role(team, "stakeholder"), name="S", duties="", rights=["see", "approve"], by=ada)
             and get_or_create_helper(team)
         ),
         helper_can_approve,
     ),
-    "a right in one place": (
+    "add a scoped grant": (
         lambda team, ada: changes.set_grant(
             get_role(team, "stakeholder"), get_or_create_service(team), rights=["approve"], by=ada
         ),
         lambda team: get_role(team, "stakeholder").grants.exists(),
     ),
-    "a group": (
+    "map an SSO group": (
         lambda team, ada: directory_groups.add_mapping(team, group="all", role=get_role(team, "founder"), by=ada),
         lambda team: GroupMapping.objects.filter(organisation=team).exists(),
     ),
-    "a substitute": (
+    "add a backup approver": (
         lambda team, ada: changes.set_substitutes(get_role(team, "founder"), [get_or_create_helper(team)], by=ada),
         lambda team: get_or_create_helper(team).substitutes_for.exists(),
     ),
-    "a rule retired": (
+    "retire a rule": (
         lambda team, ada: rule_lifecycle.retire_rule(get_or_create_rule(team), by=ada),
         lambda team: not get_or_create_rule(team).active,
     ),
-    "a rule narrowed": (
+    "narrow a rule": (
         lambda team, ada: rule_lifecycle.change_rule(
             get_or_create_rule(team), by=ada, rule_input={**TWO_APPROVER_RULE, "severities": ["P3"]}
         ),
         lambda team: get_or_create_rule(team).severities == ["P3"],
     ),
-    "a rule that asks nobody": (
+    "add a no-approval rule": (
         lambda team, ada: rule_lifecycle.create_rule(
             team, by=ada, rule_input={"name": "At once", "severities": ["P1"]}
         ),
         lambda team: Rule.objects.filter(organisation=team, name="At once").exists(),
     ),
-    "the second factor": (
+    "stop requiring 2FA": (
         lambda team, ada: (
             Organisation.objects.filter(pk=team.pk).update(mfa_required_since=database_now())
             and set_required(team, False, by=ada)
         ),
         lambda team: Organisation.objects.get(pk=team.pk).mfa_required_since is None,
     ),
-    "break-glass": (
+    "enable break-glass": (
         lambda team, ada: break_glass.set_enabled(team, by=ada, allowed=True),
         lambda team: Organisation.objects.get(pk=team.pk).break_glass_allowed,
     ),
@@ -153,7 +154,7 @@ def test_loosening_control_requires_second_approver(team: Any, ada: Any, carl: A
     approve_control_change(team, carl)
     assert is_done(team)
     event = Event.objects.filter(organisation=team, kind="control.changed").get()
-    assert event.text.startswith("Carl approved, and Ada has loosened an approval rule: ")
+    assert event.text.startswith("Carl approved a change by Ada that weakens an approval control: ")
 
 
 @pytest.mark.parametrize("change_name", LOOSENING_CHANGES)
@@ -177,12 +178,8 @@ def test_scoped_approver_counts_as_second_approver(team: Any, ada: Any) -> None:
 def test_tightening_control_needs_no_approval(team: Any, ada: Any, carl: Any) -> None:
     assert rule_lifecycle.create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
     stricter = {**TWO_APPROVER_RULE, "all_of": ["cto", "founder", "engineering-lead"]}
-    assert (
-        rule_lifecycle.change_rule(get_or_create_rule(team), by=ada, rule_input=stricter).required_approvers["all_of"][
-            2
-        ]
-        == "engineering-lead"
-    )
+    changed_rule = rule_lifecycle.change_rule(get_or_create_rule(team), by=ada, rule_input=stricter)
+    assert changed_rule.required_approvers["all_of"][2] == "engineering-lead"
     lifecycle.assign_role(get_or_create_helper(team), get_role(team, "auditor"), by=ada)
     break_glass.set_enabled(team, by=ada, allowed=False)
     assert not ApprovalRequest.objects.exists()
@@ -203,8 +200,9 @@ def test_person_who_enabled_break_glass_cannot_use_it(team: Any, ada: Any, carl:
     approve_control_change(team, carl)
     ada.organisation.refresh_from_db()
     carl.organisation.refresh_from_db()
-    assert "You allowed break-glass here" in break_glass.may_open(ada, environment).reason
+    assert "you are the user who enabled it" in break_glass.may_open(ada, environment).reason
     assert break_glass.may_open(carl, environment)
+    # The database enforces this too.
     now = database_now()
     with pytest.raises(DatabaseError, match="Who allowed break-glass does not use it"), transaction.atomic():
         BreakGlass.objects.create(
@@ -226,36 +224,37 @@ def test_api_and_page_show_pending_change(team: Any, ada: Any, carl: Any) -> Non
     response = make_api_client(ada).post(f"/api/v1/rules/{existing_rule.pk}/retirement", {}, "application/json")
     assert (response.json()["active"], response.json()["waits_for"][0]["who"]) == (True, "Carl")
     page = sign_in(ada).get("/rules/").content.decode()
-    assert "Not changed yet" in page
-    assert list_pending_changes(existing_rule)[0].title.startswith("Retire the rule “Two”")
+    assert "Pending changes" in page
+    assert list_pending_changes(existing_rule)[0].title.startswith("Retire the approval rule “Two”")
 
 
 def test_requester_can_withdraw_control_change(team: Any, ada: Any, carl: Any) -> None:
     break_glass.set_enabled(team, by=ada, allowed=True)
     approval_request = ApprovalRequest.objects.get(kind="control.change")
     page = f"/approvals/{approval_request.pk}/"
-    assert "Withdraw the request" not in sign_in(carl).get(page).content.decode()
+    assert "Withdraw request" not in sign_in(carl).get(page).content.decode()
     browser = sign_in(ada)
-    assert "Withdraw the request" in browser.get(page).content.decode()
+    assert "Withdraw request" in browser.get(page).content.decode()
     browser.post(f"{page}retraction/")
     approval_request.refresh_from_db()
     assert approval_request.state == "void"
 
 
-def test_solo_mode_skips_approval_until_second_person_joins(team: Any, ada: Any) -> None:
+def test_self_approval_applies_until_second_person_joins(team: Any, ada: Any) -> None:
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team))
     playbook = SubjectPolicy("Quick rollback", {"all_of": ["technical-lead"]})
     browser = sign_in(ada)
-    assert "Nobody else here can approve" in browser.get("/rules/").content.decode()
+    assert "No other approvers" in browser.get("/rules/").content.decode()
     browser.post("/rules/working-alone/")
     context = {"kind": "rollback.start", "environment": environment, "impacts": ["restore"], "otherwise": playbook}
     assert evaluate_policy(team, **context).needs_no_approval
-    assert "Nobody else here can approve" not in browser.get("/rules/").content.decode()
+    assert "No other approvers" not in browser.get("/rules/").content.decode()
     PersonFactory(organisation=team, name="Bob", roles=["admin"])
     assert not evaluate_policy(team, **context).needs_no_approval, "Ada could approve what Bob proposes"
 
 
 def test_substitute_needs_required_permission(team: Any, ada: Any, carl: Any) -> None:
+    """Carl (CTO) may approve restores. The helper, a stakeholder, may not and is left out of the slot."""
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team))
     changes.set_substitutes(get_role(team, "founder"), [get_or_create_helper(team), carl], by=SYSTEM)
     approval_request = request_approval(

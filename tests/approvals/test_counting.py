@@ -1,4 +1,7 @@
-"""Vote counting enforced by Postgres, tested by bypassing application checks."""
+"""Vote counting enforced by Postgres, tested by bypassing application checks.
+
+Trigger SQLSTATEs: RG011 is an immutable row, RG012 a missing audit event, and RG018 missing approvals.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +84,7 @@ REVOCATIONS: list[Callable[[Any], Any]] = [
 ]
 
 
-@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
+@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["permission", "role", "person", "account"])
 def test_vote_stops_counting_when_voter_loses_eligibility(
     team: Any, fully_voted_request: ApprovalRequest, revoke: Callable[[Any], Any]
 ) -> None:
@@ -93,7 +96,7 @@ def test_vote_stops_counting_when_voter_loses_eligibility(
     assert not permissions.may_vote(Person.objects.get(pk=team.ava.pk), new_request, now=database_now())
 
 
-@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
+@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["permission", "role", "person", "account"])
 def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) -> None:
     approval_request = team.request_approval()
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
@@ -103,7 +106,8 @@ def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) ->
     event_texts = (
         Event.objects.filter(subject_id=str(approval_request.pk)).order_by("seq").values_list("text", flat=True)
     )
-    assert "Ava's approval as Founder no longer counts" in event_texts[2]
+    # Events 0 and 1 are the request and Ava's approval.
+    assert "Ava's approval as Founder is no longer valid" in event_texts[2]
     assert "Rollback Portal reminded Founder and Client Success Lead" in event_texts[3]
 
     if revoke is revoke_approve_permission:
@@ -132,16 +136,18 @@ def test_deactivation_frees_slot_immediately(team: Any) -> None:
 
 
 def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
+    """Sam may approve as a founder, but the slot names the stakeholder role, which lacks the permission."""
     approval_request = team.request_approval({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
     insert_vote(approval_request, sam, approval_request.slots.get())
     assert try_consume_votes(approval_request) == "RG018"
     permission = permissions.may_vote(sam, team.request_approval({"all_of": ["stakeholder"]}), now=database_now())
-    assert permission.reason == "Stakeholder may not approve or reject here."
+    assert permission.reason == "As Stakeholder, you do not have permission to approve or reject here."
 
 
 @pytest.mark.parametrize("permission", ["approve_restores", "approve_destruction"])
 def test_vote_requires_permission_named_by_request(team: Any, permission: str) -> None:
+    """Both roles are listed in the rule, but only the CTO has the restore and destruction permissions."""
     tess = PersonFactory(organisation=team.organisation, name="Tess", roles=["technical-lead"])
     approval_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
     slot = approval_request.slots.get()
@@ -192,6 +198,7 @@ def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
     for person, slot in zip((team.ava, team.cleo, team.ada), approval_request.slots.all(), strict=True):
         insert_vote(approval_request, person, slot)
     assert try_consume_votes(approval_request) == ""
+    # Without any permissions, Ada's vote in the open slot no longer counts.
     Role.objects.get(
         organisation=team.organisation, slug="technical-lead"
     ).group.groupobjectpermission_set.all().delete()
@@ -225,7 +232,7 @@ def test_early_substitute_is_denied_with_start_time(team: Any) -> None:
     add_substitute(team.ada, "founder")
     approval_request = team.request_approval(due_minutes=5)
     permission = permissions.may_vote(team.ada, approval_request, now=database_now())
-    assert permission.reason.startswith("You may vote for Founder from ")
+    assert permission.reason.startswith("You can act as backup approver for Founder from ")
     assert permissions.may_vote(team.ada, approval_request, now=approval_request.due_at)
     assert not permissions.may_vote(team.ada, approval_request, now=approval_request.due_at - timedelta(milliseconds=1))
     overdue_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)

@@ -22,6 +22,7 @@ def add_substitute(person: Any, slug: str, position: int = 1) -> None:
 
 
 def test_substitutes_are_fixed_at_request_time(team: Any) -> None:
+    """Rae is left out because she is the requester, and Cleo because she is added later."""
     add_substitute(team.ada, "founder")
     add_substitute(team.rae, "founder", 2)
     approval_request = team.request_approval(due_minutes=5)
@@ -36,15 +37,12 @@ def test_substitutes_are_fixed_at_request_time(team: Any) -> None:
 def test_substitute_can_vote_immediately_if_requester_is_sole_holder(team: Any) -> None:
     add_substitute(team.ada, "incident-commander")
     rule = {"all_of": ["incident-commander"]}
-    lifecycle.vote(
-        approval_request := team.request_approval(rule, due_minutes=5),
-        by=team.ada,
-        decision="approve",
-        content_hash=approval_request.content_hash,
-    )
+    approval_request = team.request_approval(rule, due_minutes=5)
+    lifecycle.vote(approval_request, by=team.ada, decision="approve", content_hash=approval_request.content_hash)
     approval_request.refresh_from_db()
     assert approval_request.state == "granted"
 
+    # With a second incident commander, the substitute must wait until the request is due.
     PersonFactory(organisation=team.organisation, name="Ines", roles=["incident-commander"])
     approval_request = team.request_approval(rule, due_minutes=5)
     assert approval_request.slots.get().substitutes_from == approval_request.due_at
@@ -60,6 +58,7 @@ def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
 
 
 def test_auto_granted_request_requires_acknowledgement(team: Any) -> None:
+    """Only Ava must acknowledge: the one incident commander is the requester."""
     approval_request = team.request_approval(
         {}, told_after=["founder", "incident-commander"], told_within_minutes=30, ladder=[]
     )
@@ -88,12 +87,14 @@ def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None
     expiry.process_deadlines()
     expiry.process_deadlines()
     (event,) = Event.objects.filter(kind=events.OVERDUE.name, subject_id=str(approval_request.pk))
-    assert event.text.endswith("(waiting for Founder or Client Success Lead). Ada may vote for Founder now")
+    assert event.text.endswith(
+        "(waiting for Founder or Client Success Lead). Ada can now approve as backup for Founder"
+    )
     assert event.details["substitutes"] == [str(team.ada.pk)]
     vote = lifecycle.vote(approval_request, by=team.ada, decision="approve", content_hash=approval_request.content_hash)
     assert vote.slot.roles == ["founder"]
     approved = Event.objects.get(kind=events.APPROVED.name, subject_id=str(approval_request.pk))
-    assert approved.text == "Ada approved as substitute for Founder."
+    assert approved.text == "Ada approved as backup approver for Founder."
 
 
 def test_escalation_level_is_reached_once(team: Any) -> None:
@@ -103,7 +104,7 @@ def test_escalation_level_is_reached_once(team: Any) -> None:
     first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.reached_at is not None, second_level.reached_at) == (True, None)
     event = Event.objects.get(kind=events.ESCALATED.name, subject_id=str(approval_request.pk))
-    assert event.text == "No decision for 0 min. Call Founder: Do it"
+    assert event.text == "No decision after 0 min. Escalated to Founder: Do it"
     assert event.details["people"] == [str(team.ava.pk)]
 
 
@@ -140,7 +141,7 @@ def test_card_lists_only_eligible_approvers(team: Any) -> None:
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == ["Ava", "Cleo"]
     GroupObjectPermission.objects.filter(group__role__slug="founder", permission__codename="approve").delete()
     assert [row["name"] for row in request_card.build_card(approval_request)["rows"]] == [
-        "Nobody holds this role",
+        "This role has no members",
         "Cleo",
     ]
 
@@ -150,7 +151,8 @@ def test_overdue_request_shows_time_left_to_vote(team: Any) -> None:
     browser = sign_in(team.ava)
     page = " ".join(browser.get(f"/approvals/{approval_request.pk}/").content.decode().split())
     assert "Overdue since" in page
-    assert "You can still vote." in page
+    assert "You can still approve or reject." in page
+    # The countdown shows the time until expiry (60 minutes), not the elapsed due time.
     for html in (page, browser.get("/").content.decode()):
         assert ">0:00<" not in html
         assert re.search(r">(59:\d\d|1:00:00)<", html)

@@ -74,10 +74,10 @@ def test_decision_is_independent_of_rule_order(candidates: list[RuleCandidate], 
         ([], ["security"], "Privacy"),
     ],
 )
-def test_additive_rule_adds_required_approvers(others, all_of, name) -> None:
+def test_additive_rule_adds_required_approvers(others, all_of, winner_name) -> None:
     decision = select_rule([RuleCandidate("Privacy", {"all_of": ["security"]}, is_additive=True), *others])
     assert decision is not None
-    assert (decision.demand["all_of"], decision.winner.name) == (all_of, name)
+    assert (decision.demand["all_of"], decision.winner.name) == (all_of, winner_name)
 
 
 @given(CANDIDATES)
@@ -121,7 +121,7 @@ def test_strictest_remaining_rule_wins(candidates: list[RuleCandidate]) -> None:
 
 
 @given(REQUIREMENTS, REQUIREMENTS, REQUIREMENTS)
-def test_covers_is_reflexive_and_transitive(a: dict[str, Any], b: dict[str, Any], c: dict[str, Any]) -> None:
+def test_satisfies_is_reflexive_and_transitive(a: dict[str, Any], b: dict[str, Any], c: dict[str, Any]) -> None:
     assert satisfies(a, a)
     assert satisfies(a, {})
     if satisfies(a, b) and satisfies(b, c):
@@ -140,11 +140,11 @@ def test_covers_is_reflexive_and_transitive(a: dict[str, Any], b: dict[str, Any]
         ({"all_of": ["cto"]}, {"any_of": ["cto", "lead"], "needed": 2}, False),
     ],
 )
-def test_covers_compares_requirements(strict: dict[str, Any], mild: dict[str, Any], expected: bool) -> None:
+def test_satisfies_compares_requirements(strict: dict[str, Any], mild: dict[str, Any], expected: bool) -> None:
     assert satisfies(strict, mild) is expected
 
 
-# --- with rows -------------------------------------------------------------------------------------------------------
+# --- database-backed tests ------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -177,10 +177,10 @@ def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -
     at_p0 = {"kind": "rollback.start", "severity": "P0", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
     plain_decision = evaluate_policy(team, **at_p0)
     assert (get_slots(plain_decision), plain_decision.told_after, plain_decision.right) == ([], ("cto",), "approve")
-    assert plain_decision.explanation == "No approval needed: “P0 starts at once” says so at P0."
+    assert plain_decision.explanation == "No approval needed: allowed by “P0 starts at once” at P0."
     restore_decision = evaluate_policy(team, **at_p0, impacts=["restore"])
     assert (get_slots(restore_decision), restore_decision.right) == ([["cto"]], "approve_restores")
-    assert "it overrides “P0 starts at once”" in restore_decision.explanation
+    assert "this rule overrides “P0 starts at once”" in restore_decision.explanation
 
 
 def test_decision_explains_restore_rule_override(team: Any, production: Any) -> None:
@@ -189,7 +189,7 @@ def test_decision_explains_restore_rule_override(team: Any, production: Any) -> 
     decision = evaluate_policy(team, kind="rollback.start", severity="P0", environment=production, impacts=["restore"])
     assert decision.name == "Restores"
     assert decision.explanation == (
-        "CTO must approve: “Restores” asks for it at any severity, and it overrides “P0 starts at once”."
+        "CTO must approve: required by “Restores” at any severity; this rule overrides “P0 starts at once”."
     )
     assert [candidate.name for candidate in decision.considered] == ["Restores", "P0 starts at once"]
 
@@ -201,7 +201,7 @@ def test_playbook_approvers_cannot_replace_restore_approver(team: Any, productio
         team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=two_person_policy
     )
     assert get_slots(decision) == [["cto"]]
-    assert "“Two people, revision 1” does not suffice for a restore" in decision.explanation
+    assert "“Two people, revision 1” is not sufficient for a restore" in decision.explanation
     cto_policy = SubjectPolicy("With the CTO, revision 1", {"all_of": ["founder", "cto"]})
     decision = evaluate_policy(
         team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=cto_policy
@@ -236,7 +236,7 @@ def test_destructive_production_change_always_needs_approval(team: Any, producti
         team, kind="rollback.start", environment=production, impacts=["destructive"], otherwise=NO_APPROVAL_PLAYBOOK
     )
     assert decision.explanation.startswith("Client Success Lead, CTO")
-    assert "“What destroys something in production always needs somebody” asks for it" in decision.explanation
+    assert "required by “What destroys something in production always needs somebody”" in decision.explanation
 
 
 def test_production_restore_always_needs_approval(team: Any, production: Any) -> None:
@@ -247,23 +247,23 @@ def test_production_restore_always_needs_approval(team: Any, production: Any) ->
     )
     assert (get_slots(decision), decision.right) == ([["cto"]], "approve_restores")
     assert decision.explanation.startswith(
-        "CTO must approve: “A restore in production always needs somebody” asks for it"
+        "CTO must approve: required by “A restore in production always needs somebody”"
     )
 
 
 def test_privacy_rule_adds_to_destructive_requirement(team: Any, production: Any) -> None:
     create_missing_rules(team, [PERSONAL_DATA_RULE])
-    flush = {"kind": "rollback.start", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
-    (default_slot,) = get_slots(evaluate_policy(team, **flush, impacts=["destructive"]))
-    decision = evaluate_policy(team, **flush, impacts=["destructive", "privacy"])
+    situation = {"kind": "rollback.start", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
+    (default_slot,) = get_slots(evaluate_policy(team, **situation, impacts=["destructive"]))
+    decision = evaluate_policy(team, **situation, impacts=["destructive", "privacy"])
     assert get_slots(decision) == [["security-specialist"], default_slot]
     assert decision.name == "What destroys something in production always needs somebody"
 
 
-def test_without_any_rule_the_playbook_decides(team: Any) -> None:
+def test_playbook_policy_applies_without_rules(team: Any) -> None:
     decision = evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=PLAYBOOK)
     assert decision.explanation == (
-        "Incident Commander or Technical Lead must approve: “Portal rollback, revision 3” asks for it."
+        "Incident Commander or Technical Lead must approve: required by “Portal rollback, revision 3”."
     )
     assert (decision.due_minutes, decision.expires_minutes) == (5, 60)
 
@@ -290,7 +290,7 @@ def test_playbook_without_approvals_does_not_override_rule(team: Any) -> None:
 def test_decision_mentions_equally_strict_rule(team: Any) -> None:
     create_rule(team, "A", required_approvers={"all_of": ["cto"]})
     create_rule(team, "B", required_approvers={"all_of": ["founder"]})
-    assert evaluate_policy(team, kind="freeze.lift").explanation.endswith("“A” is just as strict.")
+    assert evaluate_policy(team, kind="freeze.lift").explanation.endswith("“A” is equally strict.")
 
 
 @pytest.mark.parametrize(
@@ -344,7 +344,7 @@ def test_kind_and_impact_names_fit_40_characters() -> None:
 def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
     """A rule that requires no approval cannot remove the second approver."""
     two_person_policy = SubjectPolicy(
-        "Two of those who decide", {"any_of": ["incident-commander", "technical-lead"]}, floor=True
+        "Two-operator approval", {"any_of": ["incident-commander", "technical-lead"]}, floor=True
     )
     create_rule(team, "P0 is free", severities=["P0"])
     assert (
@@ -353,6 +353,7 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
         )
         != []
     )
+    # A stricter rule replaces the minimum, including its required permission, but only at P0.
     create_rule(team, "At P0 the CTO", severities=["P0"], required_approvers={"all_of": ["cto"]})
     decision = evaluate_policy(team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, right="operate")
     assert (get_slots(decision), decision.right) == ([["cto"]], "approve")
@@ -363,7 +364,11 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
 @pytest.mark.parametrize(
     ("playbook", "rule", "expected_slots"),
     [
-        ({"any_of": ["partner"]}, {"any_of": ["cto", "lead"]}, [["partner"], ["cto", "lead"]]),  # never instead of them
+        (
+            {"any_of": ["partner"]},
+            {"any_of": ["cto", "lead"]},
+            [["partner"], ["cto", "lead"]],
+        ),  # disjoint roles: both are required
         ({"any_of": ["partner", "lead"]}, {"any_of": ["cto", "lead"]}, [["lead"]]),  # narrows
         ({"all_of": ["partner"]}, {"all_of": ["cto"]}, [["partner"], ["cto"]]),  # adds
         ({"all_of": ["cto", "partner"]}, {"any_of": ["cto", "lead"]}, [["cto"], ["partner"]]),

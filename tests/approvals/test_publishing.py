@@ -70,8 +70,8 @@ def test_rule_defers_publication_until_approved(draft: Revision, hanna: Any, ine
     lifecycle.publish(draft, by=hanna, comment="First")
     assert get_state(draft) == "draft"
     approval_request = review.get_open_requests(draft).get()
-    assert approval_request.rule["because"] == "CTO must approve: “Two for a playbook” asks for it at any severity."
-    with pytest.raises(ApplicationError, match="Somebody has asked for this already"):
+    assert approval_request.rule["because"] == "CTO must approve: required by “Two for a playbook” at any severity."
+    with pytest.raises(ApplicationError, match="is already pending"):
         lifecycle.publish(draft, by=hanna, comment="Again")
     questions.vote(approval_request, by=ines, decision="approve", content_hash=approval_request.content_hash)
     assert get_state(draft) == "published"
@@ -91,7 +91,7 @@ def test_editing_draft_withdraws_approval_request(draft: Revision, hanna: Any, i
 def test_publication_fails_without_eligible_approver(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
     ines.active = False
     ines.save()
-    with pytest.raises(ApplicationError, match="Nobody else here may approve"):
+    with pytest.raises(ApplicationError, match="No other user can approve this request"):
         lifecycle.publish(draft, by=hanna, comment="First")
 
 
@@ -110,9 +110,9 @@ def test_page_shows_required_approval(draft: Revision, hanna: Any, rule: Rule) -
     form_data = {"comment": "First", "reason": "The team is still small."}
     assert "Request review of revision" in browser.get(f"/playbooks/shop/revisions/{draft.number}/").content.decode()
     response = browser.post(f"/playbooks/shop/revisions/{draft.number}/publication/", form_data, follow=True)
-    assert "it is published when everybody needed has approved" in response.content.decode()
+    assert "will be published once approved" in response.content.decode()
     page = browser.get(f"/playbooks/shop/revisions/{draft.number}/").content.decode()
-    assert "“Two for a playbook” asks for it" in page
+    assert "required by “Two for a playbook”" in page
     assert "Publish revision" not in page
 
 
@@ -133,7 +133,7 @@ def test_weakening_playbook_approvals_requires_second_approver(
     lifecycle.publish(new_draft, by=hanna, comment="For tonight")
     assert get_state(new_draft) == "draft"
     approval_request = review.get_open_requests(new_draft).get()
-    assert "it asks fewer or other people to start it" in questions.get_facts(approval_request)[1].text
+    assert "runs require fewer or different approvers" in questions.get_facts(approval_request)[1].text
     questions.vote(approval_request, by=ines, decision="approve", content_hash=approval_request.content_hash)
     assert get_state(new_draft) == "published"
     assert describe_recent_changes(new_draft.organisation_id) == [f"{approval_request.title}: Hanna, approved by Ines"]

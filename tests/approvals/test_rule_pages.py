@@ -55,7 +55,7 @@ def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
         "due_minutes": "5",
     }
     response = browser.post("/rules/additions/", form_data, follow=True)
-    assert "The rule “Two in production” holds from now on." in response.content.decode()
+    assert "Rule “Two in production” created." in response.content.decode()
     rule = Rule.objects.get(name="Two in production")
     assert (rule.environment, rule.required_approvers) == (
         portal,
@@ -68,7 +68,7 @@ def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
     rule.refresh_from_db()
     assert rule.required_approvers["needed"] == 1
     response = browser.post(f"/rules/{rule.pk}/retirement/", follow=True)
-    assert "decides nothing any more" in response.content.decode()
+    assert "Rule “Two in production” retired." in response.content.decode()
     assert browser.get(f"/rules/{rule.pk}/").status_code == 404
 
 
@@ -86,12 +86,12 @@ def test_invalid_input_shows_field_error(ada: Any) -> None:
     browser = sign_in(ada)
     response = browser.post("/rules/additions/", {"name": "Mine", "needed": "2"})
     assert response.status_code == 422
-    assert "Say first out of which roles" in response.content.decode()
+    assert "Select the “any of” roles" in response.content.decode()
     response = browser.post("/rules/additions/", {"name": "Mine", "ladder": "soon"})
-    assert "Write each line as minutes, a colon, and roles" in response.content.decode()
+    assert "Use the format “minutes: roles” on each line" in response.content.decode()
 
 
-def test_people_read_the_rules_and_only_administrators_change_them(team: Any, ada: Any, priya: Any) -> None:
+def test_non_admin_can_read_but_not_change_rules(team: Any, ada: Any, priya: Any) -> None:
     rule = create_rule(team, by=ada, rule_input=RESTORES)
     browser = sign_in(priya)
     page = browser.get("/rules/").content.decode()
@@ -100,9 +100,9 @@ def test_people_read_the_rules_and_only_administrators_change_them(team: Any, ad
     assert "You do not have permission to manage" in page
     for path in ("/rules/additions/", f"/rules/{rule.pk}/changes/", f"/rules/{rule.pk}/retirement/"):
         assert browser.post(path, {"name": "Mine"}).status_code == 403
-    stella = sign_in(PersonFactory(organisation=team, roles=["stakeholder"]))
-    assert stella.get("/rules/").status_code == 403
-    assert stella.get("/authority/").status_code == 403
+    stakeholder_browser = sign_in(PersonFactory(organisation=team, roles=["stakeholder"]))
+    assert stakeholder_browser.get("/rules/").status_code == 403
+    assert stakeholder_browser.get("/authority/").status_code == 403
 
 
 def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:
@@ -110,7 +110,7 @@ def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:
     create_rule(team, by=SYSTEM, rule_input={"name": "P0 starts at once", "severities": ["P0"]})
     page = sign_in(priya).get("/rules/").content.decode()
     assert "Conflicting rules" in page
-    assert "“Restores” decides then." in page
+    assert "“Restores” takes precedence." in page
     conflicts = {
         entry["name"]: entry["disagrees_with"] for entry in make_api_client(priya).get("/api/v1/rules").json()["items"]
     }

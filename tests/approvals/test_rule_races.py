@@ -24,7 +24,7 @@ KIND = "freeze.lift"
 
 @pytest.fixture(scope="module")
 def racers() -> Iterator[RacePool]:
-    """Threads with connections of their own."""
+    """Two worker threads, each with its own database connection."""
     pool = RacePool(2)
     yield pool
     pool.close()
@@ -67,6 +67,7 @@ def set_required_role(rule: Rule, role: str) -> Rule:
 
 
 def list_stale_open_requests(team: Team, role: str) -> list[ApprovalRequest]:
+    """Return the open requests that do not require exactly `role`."""
     open_requests = ApprovalRequest.objects.filter(organisation=team.organisation, state="open").prefetch_related(
         "slots"
     )
@@ -91,8 +92,10 @@ def test_concurrent_rule_change_leaves_no_stale_request(team: Team, rule: Rule, 
 
 
 def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: RacePool) -> None:
+    """Either the vote grants the request first, or the rule change voids it first."""
     for number in range(ROUNDS):
-        old, new = (("founder", team.ava), ("client-success-lead", team.cleo))[:: 1 if number % 2 == 0 else -1]
+        # Each round switches the required role, and a member of the outgoing role votes.
+        voter, next_role = (team.ava, "client-success-lead") if number % 2 == 0 else (team.cleo, "founder")
         approval_request = lifecycle.request_approval(
             organisation=team.organisation,
             kind="test.question",
@@ -105,10 +108,10 @@ def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: Rac
             **get_policy_decision(team).as_request_kwargs(),
         )
         vote_outcome, change_outcome = racers.run_simultaneously(
-            lambda target=approval_request, voter=old[1]: lifecycle.vote(
+            lambda target=approval_request, voter=voter: lifecycle.vote(
                 target, by=voter, decision="approve", content_hash=target.content_hash
             ),
-            lambda new_role=new[0]: set_required_role(rule, new_role),
+            lambda new_role=next_role: set_required_role(rule, new_role),
         )
         assert change_outcome
         approval_request.refresh_from_db()

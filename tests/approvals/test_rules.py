@@ -76,15 +76,15 @@ def test_rule_creation_change_and_retirement_are_audited(team: Any, ada: Any, pr
     retire_rule(rule, by=ada)
     audit_events = list(Event.objects.filter(subject_id=str(rule.pk)).order_by("pk"))
     assert [event.text for event in audit_events] == [
-        "Ada made the rule “Two in production”. Start a rollback, at P0 or P1, in production: "
+        "Ada created the approval rule “Two in production”. Start a rollback, at P0 or P1, in production: "
         "Founder and CTO must approve.",
-        "Ada changed the rule “Two in production”. Before: Start a rollback, at P0 or P1, in production: Founder and "
-        "CTO must approve. Now: Whatever is asked, in portal production, production: Founder and CTO must approve "
-        "within 5 minutes.",
-        "Ada retired the rule “Two in production”. It said: Whatever is asked, in portal production, production: "
+        "Ada updated the approval rule “Two in production”. Before: Start a rollback, at P0 or P1, in "
+        "production: Founder and CTO must approve. After: Any request, in portal production, production: "
         "Founder and CTO must approve within 5 minutes.",
+        "Ada retired the approval rule “Two in production”. Previous definition: Any request, in portal "
+        "production, production: Founder and CTO must approve within 5 minutes.",
     ]
-    with pytest.raises(ApplicationError, match="is retired"):
+    with pytest.raises(ApplicationError, match="has been retired"):
         change_rule(rule, by=ada, rule_input=TWO_APPROVER_RULE)
 
 
@@ -137,7 +137,7 @@ def test_invalid_rule_raises_field_error(team: Any, ada: Any, overrides: Any, fi
 
 def test_active_rule_names_are_unique(team: Any, ada: Any) -> None:
     rule = create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
-    with pytest.raises(InvalidInputError, match="already a rule"):
+    with pytest.raises(InvalidInputError, match="already exists"):
         create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
     retire_rule(rule, by=ada)
     create_rule(team, by=ada, rule_input=TWO_APPROVER_RULE)
@@ -152,7 +152,7 @@ def test_foreign_and_unknown_services_raise_same_error(team: Any, ada: Any) -> N
     assert foreign.value.message == missing.value.message
 
 
-# --- a rule changes --------------------------------------------------------------------------------------------------
+# --- rule changes and open requests ---------------------------------------------------------------------------------
 
 
 def test_new_rule_voids_affected_requests(team: Any, ada: Any, open_request: ApprovalRequest) -> None:
@@ -199,13 +199,13 @@ def test_foreign_rule_leaves_request_open(open_request: ApprovalRequest) -> None
     assert get_state(open_request) == "open"
 
 
-# --- rules that disagree ---------------------------------------------------------------------------------------------
+# --- conflicting rules ----------------------------------------------------------------------------------------------
 
 
 def test_conflicting_rules_are_detected(team: Any, ada: Any, production: Any) -> None:
     """Covers no approval at P0 versus CTO approval for restores, and equally strict rules."""
     p0_rule = create_rule(team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"]})
-    cto = create_rule(team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]})
+    restore_rule = create_rule(team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]})
     duplicate_rule = create_rule(
         team, by=ada, rule_input={"name": "Restores again", "procedures": [], "all_of": ["cto"]}
     )
@@ -218,28 +218,30 @@ def test_conflicting_rules_are_detected(team: Any, ada: Any, production: Any) ->
     p1 = create_rule(team, by=ada, rule_input={"name": "P1", "severities": ["P1"], "all_of": ["team-lead"]})
     conflicts = {
         (overlap.rule_a.name, overlap.rule_b.name): (overlap.winner.name, overlap.is_tie)
-        for overlap in find_overlaps([p0_rule, cto, p1])
+        for overlap in find_overlaps([p0_rule, restore_rule, p1])
     }
     assert conflicts == {
         ("P0 starts at once", "Restores"): ("Restores", False),
         ("Restores", "P1"): ("Restores", False),
     }
-    assert find_overlaps([cto, duplicate_rule]) == []
+    # Rules with the same approvers, or with disjoint scopes, do not conflict.
+    assert find_overlaps([restore_rule, duplicate_rule]) == []
     assert find_overlaps([staging, environment_rule]) == []
-    assert [(overlap.winner.name, overlap.is_tie) for overlap in find_overlaps([cto, staging])] == [("Restores", False)]
+    assert [(overlap.winner.name, overlap.is_tie) for overlap in find_overlaps([restore_rule, staging])] == [
+        ("Restores", False)
+    ]
     assert [overlap.is_tie for overlap in find_overlaps([duplicate_rule, p1])] == [True]
 
 
-# --- what is shipped -------------------------------------------------------------------------------------------------
+# --- default and demo rules -----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("slug", sorted(TEAM_RULES))
 def test_seeding_team_rules_is_idempotent(slug: str, db: None) -> None:
     team = OrganisationFactory(slug=slug)
     created = [*create_missing_rules(team), *create_missing_rules(team, TEAM_RULES[slug])]
-    definitions = [
-        rule for rule in (*DEFAULT_RULES, *TEAM_RULES[slug]) if "procedures" not in rule
-    ]  # no playbook is here
+    # Playbook-specific rules are skipped because this organisation has no playbooks.
+    definitions = [rule for rule in (*DEFAULT_RULES, *TEAM_RULES[slug]) if "procedures" not in rule]
     assert len(created) == len({rule["name"] for rule in definitions})
     assert [*create_missing_rules(team), *create_missing_rules(team, TEAM_RULES[slug])] == []
 

@@ -44,15 +44,19 @@ def test_requester_cannot_approve_with_duplicate_account(team: Any, twin: Person
         team.request_approval(ONE_APPROVER_RULE, requester=twin),
     )
     reason = may_vote(twin, approval_request, now=database_now()).reason
-    assert f"Rae ({team.rae.email}) asked for this and may be you: the same " in reason
-    assert "One more person must approve." in reason
+    assert (
+        f"Rae ({team.rae.email}) submitted this request and may be a duplicate of your account: both have the same "
+    ) in reason
+    assert "Another user must approve." in reason
     with pytest.raises(ForbiddenError):
         approve(approval_request, twin)
+    # The restriction is symmetric: given the founder role, Rae cannot approve the twin's request.
     team.rae.roles.through.objects.filter(person=team.rae).update(role=twin.roles.get())
     assert not may_vote(Person.objects.get(pk=team.rae.pk), reverse_request, now=database_now())
 
-    assert f"({twin.email}) may be the same person as Rae" in build_card(approval_request)["involved"]
+    assert f"({twin.email}) may be a duplicate of Rae" in build_card(approval_request)["involved"]
     assert [entry["person"] for entry in as_json(approval_request)["involved"]] == [twin.email]
+    # The database enforces this too.
     with pytest.raises(DatabaseError, match="may be one person"), transaction.atomic():
         insert_vote(approval_request, twin, approval_request.slots.get())
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(state="granted")
@@ -65,14 +69,16 @@ def test_duplicate_counts_with_independent_approver_and_is_audited(team: Any, tw
     approval_request.refresh_from_db()
     assert approval_request.state == "granted"
     event = Event.objects.get(kind="question.one_person_suspected")
-    assert f"({twin.email}) may also be Rae ({team.rae.email})" in event.text
+    assert f"({twin.email}) may be a duplicate of Rae ({team.rae.email})" in event.text
 
 
 def test_two_accounts_of_one_voter_are_not_two_approvals(team: Any) -> None:
     namesake = PersonFactory(organisation=team.organisation, name="Ava", roles=["client-success-lead"])
     approval_request = team.request_approval()
     approve(approval_request, team.ava)
-    with pytest.raises(ForbiddenError, match="has approved this and may be you: the same name"):
+    with pytest.raises(
+        ForbiddenError, match="approved this request and may be a duplicate of your account: both have the same name"
+    ):
         approve(approval_request, namesake)
     approve(approval_request, team.cleo)
 
@@ -86,5 +92,5 @@ def test_namesakes_count_separately_after_independent_confirmation(team: Any, tw
         approve(control_request, twin)
     approve(control_request, team.ada)
     approve(team.request_approval(ONE_APPROVER_RULE), twin)
-    with pytest.raises(ApplicationError, match="count as two people already"):
+    with pytest.raises(ApplicationError, match="already treated as different people"):
         mark_distinct(team.rae, twin, by=admin)

@@ -1,4 +1,7 @@
-"""Casting and withdrawing votes, including races."""
+"""Casting and withdrawing votes, including races.
+
+Trigger SQLSTATEs: RG011 is an immutable row, RG012 a missing audit event, and RG013 a request that is closed.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +52,7 @@ def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
     assert (recast_vote.pk != first_vote.pk, approval_request.state) == (True, "granted")
     assert [vote.consumed_at is None for vote in Vote.ever.filter(person=team.ava).order_by("cast_at")] == [True, False]
     audit_events = Event.objects.filter(kind=events.VOTE_WITHDRAWN.name, subject_id=str(approval_request.pk))
-    assert [event.text for event in audit_events] == ["Ava withdrew their vote as Founder: Do it"]
+    assert [event.text for event in audit_events] == ["Ava withdrew their decision as Founder: Do it"]
 
 
 def test_only_own_unconsumed_vote_can_be_withdrawn(team: Any) -> None:
@@ -108,7 +111,7 @@ def pair() -> Iterator[RacePool]:
 
 def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -> None:
     """Either the vote is gone and nothing was decided, or everything was decided and the vote stays."""
-    win_counts = {"taken back": 0, "decided": 0}
+    win_counts = {"withdrawn": 0, "decided": 0}
     for number in range(ROUNDS):
         approval_request = team.request_approval()
         vote = approve(approval_request, team.ava)
@@ -120,7 +123,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
         assert vote_outcome
         if withdrawal_outcome:
             assert (approval_request.state, vote.consumed_at) == ("open", None)
-            win_counts["taken back"] += 1
+            win_counts["withdrawn"] += 1
         else:
             assert (withdrawal_outcome.error_code, approval_request.state, vote.withdrawn_at) == (
                 "decided",
@@ -135,8 +138,8 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
 def test_concurrent_withdrawals_record_one_event(team: Any) -> None:
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
-    with race_pool(10) as crowd:
-        outcomes = crowd.run_simultaneously(*[partial(lifecycle.withdraw_vote, vote, by=team.ava)] * 10)
+    with race_pool(10) as pool:
+        outcomes = pool.run_simultaneously(*[partial(lifecycle.withdraw_vote, vote, by=team.ava)] * 10)
     assert len({outcome.value.withdrawn_at for outcome in outcomes}) == 1
     assert Event.objects.filter(kind=events.VOTE_WITHDRAWN.name, subject_id=str(approval_request.pk)).count() == 1
 
@@ -145,8 +148,8 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
     approval_request = team.request_approval()
     approve(approval_request, team.ava)
     browser = sign_in(team.ava)
-    assert "Withdraw my vote" in compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
-    assert "Withdraw my vote" in compact_html(browser.get("/approvals/"))
+    assert "Withdraw approval" in compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
+    assert "Withdraw approval" in compact_html(browser.get("/approvals/"))
     assert browser.post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 302
     assert not approval_request.votes.exists()
     page = compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
@@ -163,7 +166,7 @@ def test_api_withdraws_only_own_vote(team: Any) -> None:
     assert make_api_client(team.ava, "write").delete(path).json()["code"] == "scope_missing"
     client = make_api_client(team.ava, "approve")
     assert client.delete(path).json()["given"] == []
-    assert client.delete(path).status_code == 200
+    assert client.delete(path).status_code == 200  # idempotent
     approve(approval_request, team.ava)
     approve(approval_request, team.cleo)
     response = client.delete(path)
@@ -205,8 +208,8 @@ def test_approvals_page_groups_pending_voted_and_other_requests(team: Any) -> No
     own_request = team.request_approval(requester=team.ava, title="Hers")
     approve(answered, team.ava, note="Fine")
     page = sign_in(team.ava).get("/approvals/").content.decode()
-    needed, remaining_html = page.split("My votes")
-    assert pending.title in needed
+    pending_html, remaining_html = page.split("Your recent decisions")
+    assert pending.title in pending_html
     assert answered.title in remaining_html
     assert "“Fine”" in remaining_html
     assert own_request.title in remaining_html.split("Other open requests")[1]
@@ -214,6 +217,7 @@ def test_approvals_page_groups_pending_voted_and_other_requests(team: Any) -> No
 
 @pytest.mark.parametrize("ann_first", [True, False])
 def test_voter_with_two_roles_leaves_slot_colleague_can_fill(team: Any, ann_first: bool) -> None:
+    """With Cleo deactivated, only Ann can approve as client success lead, so she must leave founder to Ava."""
     ann = PersonFactory(organisation=team.organisation, roles=["founder", "client-success-lead"])
     Person.objects.filter(pk=team.cleo.pk).update(active=False)
     approval_request = team.request_approval()
@@ -224,13 +228,13 @@ def test_voter_with_two_roles_leaves_slot_colleague_can_fill(team: Any, ann_firs
 
 
 def test_slot_assignment_keeps_remaining_slots_fillable(team: Any) -> None:
-    """Two more could sit as CTO, and only one as founder; but both are needed elsewhere."""
-    ann, cora, both = (
+    """Ann must take the CTO slot: the other two CTOs are needed for their second roles, and Ava can take founder."""
+    ann, cora, owner = (
         PersonFactory(organisation=team.organisation, roles=roles)
         for roles in (["founder", "cto"], ["cto", "engineering-lead"], ["cto", "human-owner"])
     )
     approval_request = team.request_approval({"all_of": ["founder", "cto", "engineering-lead", "human-owner"]})
-    for person in (ann, cora, both, team.ava):
+    for person in (ann, cora, owner, team.ava):
         approve(approval_request, person)
     approval_request.refresh_from_db()
     assert approval_request.state == "granted"
@@ -241,7 +245,7 @@ def test_stakeholder_cannot_see_titles_of_other_requests(team: Any) -> None:
     team.request_approval(title="Say that data was lost")
     team.request_approval(title="Put version 7 back", environment=None)
     page = sign_in(stella).get("/approvals/").content.decode()
-    assert "Waiting for me" in page
+    assert "Awaiting your approval" in page
     assert "Say that data was lost" not in page
     assert "Put version 7 back" not in page
 

@@ -19,7 +19,7 @@ ANA = "ana@tidepool.example"
 
 @pytest.fixture
 def ana(transactional_db: None, client: Client) -> Client:
-    """The browser of the first administrator, just after using the set-up link."""
+    """The browser of the first administrator, just after using the setup link."""
     link = first_administrator.create_link()
     form_data = {"organisation": "Tidepool", "time_zone": "UTC", "name": "Ana", "email": ANA, "password": PASSWORD}
     response = client.post("/" + link.split("/", 3)[3], form_data)
@@ -41,8 +41,9 @@ def get_missing_step() -> str:
 
 
 def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_form: dict[str, str]) -> None:
-    assert get_missing_step() == "No production is connected yet."
-    assert "No production is connected yet." in ana.get("/").content.decode()
+    # Step 1: connect production. The simulated Vercel project serves v2.31.0 and has two earlier releases.
+    assert get_missing_step() == "No production environment is connected."
+    assert "No production environment is connected." in ana.get("/").content.decode()
     places_html = ana.post("/start/places/", provider_form).content.decode()
     assert "https://share.motion-mavericks.example" in places_html
     assert provider_form["token"] not in places_html
@@ -51,20 +52,22 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     environment = Environment.objects.get()
     assert (environment.service.slug, str(environment.live)) == ("portal", "v2.31.0")
 
-    assert get_missing_step() == "No earlier release is known to be good."
+    # Step 2: mark the earlier releases as known good.
+    assert get_missing_step() == "No earlier release is marked as known good."
     page = ana.get("/start/").content.decode()
     assert "v2.30.4: Fix share link previews" in page
-    assert "v2.31.0:" not in page, "What is live is nothing to go back to."
+    assert "v2.31.0:" not in page, "The live release must not be offered as a rollback target."
     ana.post("/start/releases/", {"environment": environment.pk, "releases": ["dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"]})
     assert sorted(environment.deployments.filter(good=True).values_list("version", flat=True)) == ["v2.30.3", "v2.30.4"]
 
-    assert get_missing_step() == "Nobody could approve a rollback."
-    assert "Nobody can approve" in ana.get("/").content.decode().partition("v2.30.4")[2]
+    # Step 3: invite an approver.
+    assert get_missing_step() == "No one is available to approve a rollback."
+    assert "No approver available" in ana.get("/").content.decode().partition("v2.30.4")[2]
     ana.post("/start/approvers/", {"email": "ben@tidepool.example", "name": "Ben", "role": "incident-commander"})
-    assert get_missing_step() == "Nobody could approve a rollback until Ben accepts the invitation."
+    assert get_missing_step() == "No one can approve a rollback until Ben accepts the invitation."
     progress = OnboardingProgress(Person.objects.get(email=ANA))
     assert (progress.has_playbook, progress.has_target, progress.has_approver) == (True, True, False)
-    assert "v2.31.0 back to v2.30.4" in ana.get("/start/dry-run/").content.decode()
+    assert "v2.31.0 → v2.30.4" in ana.get("/start/dry-run/").content.decode()
 
 
 @pytest.mark.parametrize(
@@ -87,6 +90,7 @@ def test_connection_errors_are_shown_and_nothing_is_saved(
 def test_release_rolled_back_at_host_is_not_offered_as_good(
     ana: Client, provider_form: dict[str, str], provider_simulators: Any
 ) -> None:
+    # Roll back from v2.31.0 to v2.30.4 directly at the provider, before connecting it.
     provider_simulators.run_action("vercel", "move", project="prj_portal", deployment="dpl_4Hc9nWbK")  # manual rollback
     project = (
         ana.post("/start/places/", provider_form)
@@ -102,4 +106,4 @@ def test_release_rolled_back_at_host_is_not_offered_as_good(
 
 
 def test_login_page_reports_unconfigured_installation(transactional_db: None, client: Client) -> None:
-    assert "Nothing is set up here yet" in client.get("/accounts/login/").content.decode()
+    assert "Setup required" in client.get("/accounts/login/").content.decode()
