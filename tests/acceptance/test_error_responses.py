@@ -148,7 +148,7 @@ def test_same_idempotency_key_replays_the_first_response(finished_rollback: Worl
     assert len(matching_incidents) == 1
 
 
-def test_concurrent_proposals_and_votes_create_one_rollback_and_one_run(world: World) -> None:
+def test_concurrent_proposals_and_approvals_create_one_rollback_and_one_run(world: World) -> None:
     body, idempotency_key = {"playbook": "only-hosting"}, f"rollback-{world.number}"
     path = f"/incidents/{world.incident}/rollbacks"
     with ThreadPoolExecutor(8) as pool:
@@ -159,9 +159,9 @@ def test_concurrent_proposals_and_votes_create_one_rollback_and_one_run(world: W
         listed_rollback["id"]
         for listed_rollback in world.people.commander.list_all("/rollbacks", incident=world.incident)
     ] == [rollback["id"]]
-    voters = [world.people.founder, world.people.success_lead] * 4
+    approvers = [world.people.founder, world.people.success_lead] * 4
     with ThreadPoolExecutor(8) as pool:
-        responses = list(pool.map(lambda by: world.vote(by, rollback), voters))
+        responses = list(pool.map(lambda by: world.vote(by, rollback), approvers))
     assert {response.status for response in responses} <= {201, 409}, [response.raw for response in responses]
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert len(final_rollback["approvals"]["given"]) == 2
@@ -185,6 +185,7 @@ def test_invalid_playbook_is_rejected_with_line_numbers(people: People) -> None:
     error_body = people.reliability_partner.post("/playbooks", content=text.encode(), headers=headers).expect_problem(
         422
     )
+    # Line 5 has an unknown action and line 6 a misspelt key.
     assert {5, 6} & {problem.get("line") for problem in error_body.get("problems", error_body.get("errors", []))}, (
         error_body
     )
@@ -278,10 +279,10 @@ def test_growing_list_paginates_without_gaps_or_duplicates(world: World) -> None
         cursor = page["next"]
     all_events = first_page["items"] + later_events
     assert len(all_events) > len(first_page["items"])
-    assert all_events == commander.get_timeline(world.incident)[: len(all_events)], "it may have grown since"
+    assert all_events == commander.get_timeline(world.incident)[: len(all_events)], "the timeline may have grown since"
 
 
-def test_vote_for_another_person_or_with_invalid_body_is_rejected(pending_rollback: WorldAndRollback) -> None:
+def test_approval_for_another_user_or_with_invalid_body_is_rejected(pending_rollback: WorldAndRollback) -> None:
     world, rollback = pending_rollback
     body = {"decision": "approve", "plan_hash": rollback["plan_hash"], "person": world.people.founder.email}
     world.people.technical_lead.post(f"/rollbacks/{rollback['id']}/approvals", body).expect_problem(422)

@@ -20,6 +20,7 @@ from tests.acceptance.world import GOOD_RELEASE, World, WorldOptions
 
 APPLIED, NOT_APPLIED, REJECTED = "reconciled_applied", "reconciled_not_applied", "rejected"
 SHARES_DELETED_EFFECT = f"deleted {' '.join(f'share:{number}' for number in range(9))}"
+# Connection role -> (single-step playbook, its expected effects at the fake provider).
 PLAYBOOK_AND_EFFECTS = {
     "hosting": ("only-hosting", [f"rollback {GOOD_RELEASE}"]),
     "flags": ("only-flags", ["new-share-links off", "milestone-drag off"]),

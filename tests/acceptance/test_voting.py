@@ -1,4 +1,4 @@
-"""Who may approve, what exactly an approval covers, and what the final vote triggers."""
+"""Who may approve, what an approval covers, and what the final approval triggers."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ def test_requester_cannot_approve_even_with_required_role(pending_rollback: Worl
         world.vote(world.people.founder, response.body).expect_problem(403)
 
 
-def test_person_without_required_role_or_scope_cannot_approve(pending_rollback: WorldAndRollback) -> None:
+def test_user_without_required_role_or_scope_cannot_approve(pending_rollback: WorldAndRollback) -> None:
     world, rollback = pending_rollback
     people = world.people
-    for voter in (people.technical_lead, people.reliability_partner, people.admin, people.stakeholder):
-        world.vote(voter, rollback).expect_problem(403)
+    for user in (people.technical_lead, people.reliability_partner, people.admin, people.stakeholder):
+        world.vote(user, rollback).expect_problem(403)
 
 
-def test_vote_with_wrong_plan_hash_is_rejected(pending_rollback: WorldAndRollback) -> None:
+def test_approval_with_wrong_plan_hash_is_rejected(pending_rollback: WorldAndRollback) -> None:
     world, rollback = pending_rollback
     problem = world.vote(world.people.founder, rollback | {"plan_hash": "0" * 64}).expect_problem(409)
     assert problem["plan_hash"] == rollback["plan_hash"]
     assert world.people.founder.get_rollback(rollback["id"])["approvals"]["given"] == []
 
 
-def test_replanning_voids_existing_votes(world: World) -> None:
+def test_replanning_voids_existing_approvals(world: World) -> None:
     rollback = world.propose("only-hosting")
     world.vote(world.people.founder, rollback).expect_status(201)
     replanned = world.people.commander.post(f"/rollbacks/{rollback['id']}/plans").expect_status(201)
@@ -52,21 +52,22 @@ def test_replanning_voids_existing_votes(world: World) -> None:
     assert world.effects() == {}
 
 
-def test_only_final_required_vote_starts_the_run(world: World) -> None:
+def test_only_final_required_approval_starts_the_run(world: World) -> None:
     rollback = world.propose("only-hosting")
     required = rollback["approvals"]["required"]
     assert {(slot["role"], slot["needed"]) for slot in required} == {("founder", 1), ("client-success-lead", 1)}
-    after_first_vote = world.vote(world.people.success_lead, rollback, note="Clients suffer").expect_status(201)
+    after_first_vote = world.vote(world.people.success_lead, rollback, note="Clients are affected").expect_status(201)
     assert after_first_vote["state"] == "awaiting_approval"
-    world.vote(world.people.success_lead, rollback, note="Clients suffer")
+    # The same user approves again.
+    world.vote(world.people.success_lead, rollback, note="Clients are affected")
     (vote,) = world.people.founder.get_rollback(rollback["id"])["approvals"]["given"]
     assert set(vote) >= {"person", "role", "decision", "at", "note"}
-    assert vote["role"] == "client-success-lead", "Two votes of one person are one."
+    assert vote["role"] == "client-success-lead", "A repeated approval counts once."
     after_final_vote = world.vote(world.people.founder, rollback, role="founder").expect_status(201)
     assert after_final_vote["state"] in {"queued", "running", "succeeded"}
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
-    assert {cast_vote["note"] for cast_vote in final_rollback["approvals"]["given"]} == {"Clients suffer", ""}
+    assert {cast_vote["note"] for cast_vote in final_rollback["approvals"]["given"]} == {"Clients are affected", ""}
 
 
 def test_rejection_ends_the_rollback(world: World) -> None:
@@ -107,7 +108,7 @@ def test_production_change_makes_plan_stale(world: World) -> None:
     assert world.effects() == {}
 
 
-def test_losses_must_be_accepted_and_service_name_confirmed(world: World) -> None:
+def test_data_loss_must_be_accepted_and_service_name_confirmed(world: World) -> None:
     losses = ["Sessions are lost", "Orders since noon are lost"]
     world.vercel.live = FIX_RELEASE
     world.register(FIX_RELEASE, 0, losses=losses)
@@ -132,7 +133,7 @@ def test_cache_flush_requires_service_name_confirmation(make_world: Callable[[Wo
     assert world.vote(world.people.founder, rollback, accepts=accepts).expect_problem(422)["field"] == "confirm"
     world.approve(rollback, accepts=accepts, confirm=world.slug)
     assert world.people.commander.wait_for_rollback(rollback["id"])["state"] == "succeeded"
-    assert world.effects() == {"cache": ["flushed 12"]}
+    assert world.effects() == {"cache": ["flushed 12"]}  # all of CACHE_KEYS
     world.close()
 
 
@@ -147,7 +148,9 @@ def test_rolling_forward_uses_a_separate_plan(make_world: Callable[[WorldOptions
     }
     world.people.technical_lead.post("/deployments", fix_deployment).expect_status(201)
     rollback = world.propose("go-forward", target=FIX_RELEASE)
-    assert rollback["previous"]["reference"] == GOOD_RELEASE, "What waits behind the pin is not live."
+    assert rollback["previous"]["reference"] == GOOD_RELEASE, (
+        "A deployment made while releases are blocked is not live."
+    )
     world.vote(world.people.technical_lead, rollback).expect_status(201)
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)

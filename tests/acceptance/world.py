@@ -200,7 +200,7 @@ class World:
         return self.people.commander.post(f"/incidents/{self.incident}/rollbacks", body).expect_status(201)
 
     def vote(self, by: PortalApi, rollback: dict[str, Any], **overrides: Any) -> ApiResponse:
-        """Vote to approve the plan as `by`."""
+        """Submit an approval of the plan as `by`."""
         body = {"decision": "approve", "plan_hash": rollback["plan_hash"]} | overrides
         return by.post(f"/rollbacks/{rollback['id']}/approvals", body)
 
@@ -218,7 +218,7 @@ class World:
     def create_stuck_rollback(self) -> dict[str, Any]:
         """Return a run in `needs_operator`, because production no longer matches its plan.
 
-        Production is changed just before the last vote, since the portal would reject the vote if it noticed earlier.
+        Production is changed just before the last approval, which the portal would reject if it noticed earlier.
         """
         rollback = self.propose("only-hosting")
         self.vote(self.people.founder, rollback).expect_status(201)
@@ -241,11 +241,11 @@ class World:
 
     @property
     def approval_notifications(self) -> list[str]:
-        """The Slack messages that ask the approvers to vote."""
+        """The Slack messages that request approval."""
         return [
             text
             for text in self.slack.notifications
-            if "Roll back " in text and "Started: " not in text and "Finished: " not in text
+            if "Roll back " in text and "Started: " not in text and "Completed: " not in text
         ]
 
     def close(self) -> None:

@@ -37,6 +37,7 @@ def test_workflow_run_is_tracked_to_completion(
 ) -> None:
     outcome = apply_successfully(hub, access, RELEASE, attempt_context)
     assert outcome.external_url.endswith(f"/actions/runs/{outcome.evidence['run']}")
+    # A simulated run takes 90 seconds.
     for _ in range(2):
         observation = hub.observe(access, RELEASE, attempt_context)
         assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
@@ -76,7 +77,7 @@ def test_lost_dispatch_response_is_resolved_once_run_is_listed(
     simulators.inject_fault("reset_after", slug="github")
     assert hub.apply(access, RELEASE, attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert hub.observe(access, RELEASE, attempt_context).seen is ObservedState.OTHER
-    assert hub.action("dispatch_workflow").settle_seconds > 5, "it is looked again after this time"
+    assert hub.action("dispatch_workflow").settle_seconds > 5, "the settle time must cover the listing delay"
     simulators.advance(6)
     assert hub.observe(access, RELEASE, attempt_context).in_progress
     assert hub.observe(access, RELEASE, replace(attempt_context, marker="rp-other")).identity == {"run": "absent"}
@@ -145,7 +146,9 @@ def test_unmarked_run_is_tracked_by_id_or_as_only_new_run(
 ) -> None:
     simulators.update_settings("github", tells_run=returns_run_id, list_delay_seconds=3, run_conclusion=conclusion)
     apply_successfully(hub, access, NIGHTLY, attempt_context)
-    assert hub.observe(access, NIGHTLY, attempt_context).in_progress is returns_run_id, "the list has it a little later"
+    assert hub.observe(access, NIGHTLY, attempt_context).in_progress is returns_run_id, (
+        "without an ID, the run is only found once it is listed"
+    )
     simulators.advance(10)
     assert hub.observe(access, NIGHTLY, attempt_context).in_progress
     simulators.advance(90)
@@ -163,19 +166,22 @@ def test_two_new_unmarked_runs_cannot_be_attributed(
     apply_successfully(hub, access, NIGHTLY, replace(attempt_context, idempotency_key="one"))
     apply_successfully(hub, access, NIGHTLY, replace(second_attempt, idempotency_key="two"))
     observation = hub.observe(access, NIGHTLY, replace(attempt_context, idempotency_key="one"))
-    assert (observation.seen, "cannot be told" in observation.summary) == (ObservedState.UNREADABLE, True)
+    assert (observation.seen, "Could not identify this step's run" in observation.summary) == (
+        ObservedState.UNREADABLE,
+        True,
+    )
     assert hub.observe(access, NIGHTLY, replace(second_attempt, idempotency_key="two")).in_progress
 
 
 def test_unmarked_run_is_unknown_to_other_processes(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    apply_successfully(hub, access, NIGHTLY, replace(attempt_context, idempotency_key="of another process"))
+    apply_successfully(hub, access, NIGHTLY, replace(attempt_context, idempotency_key="another-process"))
     simulators.advance(90)
-    observation = hub.observe(access, NIGHTLY, replace(attempt_context, idempotency_key="unheard of"))
+    observation = hub.observe(access, NIGHTLY, replace(attempt_context, idempotency_key="unknown-key"))
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"run": "unknown"})
     assert (
-        hub.verify(access, NIGHTLY, replace(attempt_context, idempotency_key="unheard of")).proof
+        hub.verify(access, NIGHTLY, replace(attempt_context, idempotency_key="unknown-key")).proof
         is VerificationStatus.NOT_YET
     )
 
@@ -200,8 +206,9 @@ def test_freeze_and_lift_freeze_are_inverses(
     freeze, lift = ActionCall("freeze", {}), ActionCall("lift_freeze", {})
     assert hub.inverse_of(freeze, hub.observe(access, freeze)) == lift
     apply_successfully(hub, access, freeze, attempt_context)
-    assert hub.inverse_of(freeze, hub.observe(access, freeze)) is None, "it was frozen before"
+    assert hub.inverse_of(freeze, hub.observe(access, freeze)) is None, "nothing to undo if it was already frozen"
     assert hub.inverse_of(lift, hub.observe(access, lift)) == freeze
+    # The freeze blocks a merge until it is lifted.
     merge = ActionCall("merge_pull_request", {"branch": "late"})
     simulators.run_action("github", "propose", repository=PORTAL, branch="late", message="New feature")
     outcome = hub.apply(access, merge, attempt_context)
@@ -244,10 +251,10 @@ def test_lifting_already_deleted_freeze_succeeds(hub: Provider, serve: Serve, at
     server = serve(respond_by_route({"GET /repos/acme/portal/rulesets": respond_with(200, [ruleset])}))
     assert apply_successfully(
         hub, build_access(server), ActionCall("lift_freeze", {}), attempt_context
-    ).message.endswith("gone already.")
+    ).message.endswith("already lifted.")
 
 
-def test_a_free_plan_has_no_rulesets_for_private_repositories(
+def test_free_plan_has_no_rulesets_for_private_repositories(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.inject_fault(
@@ -274,7 +281,7 @@ def test_missing_deployment_is_reported(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("deployment_status", {"environment": "moon", "state": "inactive"})
-    assert "no deployment to moon" in hub.observe(access, call).summary
+    assert "No deployment to moon" in hub.observe(access, call).summary
     assert hub.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
 
 
@@ -283,13 +290,16 @@ def test_success_of_older_commit_does_not_pass_check(
 ) -> None:
     call = ActionCall("workflow_run", {"workflow": "deploy.yml"})
     assert hub.examine(access, call).holds is True
+    # A new commit's run is first unlisted, then in progress, and finally fails.
     simulators.update_settings("github", list_delay_seconds=3, run_conclusion="failure")
     simulators.run_action("github", "commit", repository=PORTAL, message="Next")
     assert "has not run" in hub.examine(access, call).message
-    assert hub.examine(access, ActionCall("commit_status", {})).holds is False, "its runs have only begun"
+    assert hub.examine(access, ActionCall("commit_status", {})).holds is False, (
+        "the commit's checks have not passed yet"
+    )
     simulators.advance(5)
     pending_result = hub.examine(access, call)
-    assert (pending_result.holds, "under way" in pending_result.message) == (False, True)
+    assert (pending_result.holds, "has not finished" in pending_result.message) == (False, True)
     simulators.advance(90)
     assert hub.examine(access, call).holds is False
     assert hub.examine(access, ActionCall("workflow_run", {**call.parameters, "commit": LIVE})).holds is True
@@ -306,7 +316,7 @@ def test_commit_without_statuses_fails_check(hub: Provider, serve: Serve) -> Non
         f"GET {root}/check-runs": respond_with(200, {"total_count": 0, "check_runs": []}),
     }
     result = hub.examine(build_access(serve(respond_by_route(routes))), ActionCall("commit_status", {}))
-    assert (result.holds, "Nothing has reported" in result.message) == (False, True)
+    assert (result.holds, "No checks reported" in result.message) == (False, True)
 
 
 def test_unreadable_status_gives_unknown_result(

@@ -51,9 +51,9 @@ def get_project_state(simulators: Simulators) -> dict[str, Any]:
     return project
 
 
-def apply_successfully(lab: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> None:
+def apply_successfully(gitlab: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> None:
     """Apply a call and assert that it succeeded."""
-    outcome = lab.apply(access, call, attempt)
+    outcome = gitlab.apply(access, call, attempt)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
@@ -89,7 +89,7 @@ def test_project_path_and_base_url_are_normalised() -> None:
 @pytest.mark.parametrize("project", ["portal", "acme/../portal", "acme/portal?x=1", "", "acme//portal", "0"])
 def test_invalid_project_is_never_requested(gitlab: Provider, connect: Connect, project: str, log: list[str]) -> None:
     (finding,) = gitlab.check(connect("gitlab", settings={"project": project}))
-    assert (finding.level, "cannot be a GitLab project" in finding.message, log) == ("error", True, [])
+    assert (finding.level, "Invalid GitLab project" in finding.message, log) == ("error", True, [])
 
 
 def test_project_path_and_id_identify_same_account(
@@ -179,7 +179,7 @@ def test_merge_rejection_reports_reason(
     outcome = gitlab.apply(access, MERGE, attempt_context)
     assert (outcome.needs_operator, "not approved" in outcome.message) == (True, True)
     simulators.update_settings("gitlab", approvals=0, role="reporter")
-    assert "role of its user" in gitlab.apply(access, MERGE, attempt_context).message
+    assert "its user's project role" in gitlab.apply(access, MERGE, attempt_context).message
 
 
 def test_reset_restores_files_and_requires_backup_branch(
@@ -188,30 +188,31 @@ def test_reset_restores_files_and_requires_backup_branch(
     reset = ActionCall("reset_branch", {"commit": "v2.30.4"})
     preview = gitlab.airlock(access, reset)
     assert preview is not None
-    assert preview.loses.startswith("4 commits of main after 4be02aa")
-    assert "Nothing keeps main" in gitlab.apply(access, reset, attempt_context).message
+    assert preview.loses.startswith("4 commits on main after 4be02aa")
+    assert "main has no backup" in gitlab.apply(access, reset, attempt_context).message
     apply_successfully(gitlab, access, ActionCall("keep_branch", {}), attempt_context)
     apply_successfully(gitlab, access, reset, attempt_context)
+    # The reset adds a commit on top of v2.30.4 (4be02aa).
     project = get_project_state(simulators)
     head_commit = project["commits"][project["refs"]["heads/main"]]
     assert (head_commit["parents"][0][:7], "v2.31.0" in project["trees"][head_commit["tree"]]) == ("4be02aa", False)
     simulators.run_action("gitlab", "protect", project=PROJECT, branch="main")
     blocked_preview = gitlab.airlock(access, reset)
     assert blocked_preview is not None
-    assert "forbids force pushes" in blocked_preview.refusals[0]
+    assert "blocks force pushes" in blocked_preview.refusals[0]
 
 
 def test_environment_rolls_back_to_previous_release(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     resolved = gitlab.settle(access, ROLL_BACK)
-    assert resolved.parameters["commit"].startswith("4be02aa"), "the failed one in between does not count"
+    assert resolved.parameters["commit"].startswith("4be02aa"), "the failed deployment in between is skipped"
     rollback_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, **resolved.parameters})
     apply_successfully(gitlab, access, rollback_call, attempt_context)
     simulators.advance(90)
     assert gitlab.verify(access, rollback_call, attempt_context).proof is VerificationStatus.SATISFIED
     health = httpx.get(f"{simulators.get_url('site')}/motion-mavericks/health").json()
-    assert health["version"] == "v2.30.4", "visitors get what the job built"
+    assert health["version"] == "v2.30.4", "the site serves the redeployed release"
 
 
 def test_failed_or_missing_deploy_job_is_reported(
@@ -225,11 +226,12 @@ def test_failed_or_missing_deploy_job_is_reported(
     assert gitlab.observe(access, rollback_call, attempt_context).in_progress
     simulators.advance(90)
     assert gitlab.verify(access, rollback_call, attempt_context).proof is VerificationStatus.VIOLATED
+    # b18d440 is the seed's failed release, v2.30.5.
     undeployed_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, "commit": "b18d440"})
-    assert "no job that has deployed b18d440" in gitlab.apply(access, undeployed_call, attempt_context).message
+    assert "No GitLab job found that deployed b18d440" in gitlab.apply(access, undeployed_call, attempt_context).message
 
 
-def test_a_pipeline_gets_its_workflow_and_inputs_as_variables(
+def test_pipeline_receives_workflow_and_inputs_as_variables(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     apply_successfully(gitlab, access, RELEASE, attempt_context)

@@ -215,14 +215,14 @@ def test_delivery_without_id_is_deduplicated_by_hash(db: None) -> None:
 MALFORMED_BODIES = {
     "nothing": b"",
     "text": b"hello",
-    "a scalar": b"7",
-    "a list": b"[]",
+    "scalar": b"7",
+    "list": b"[]",
     "NaN": b'{"id": NaN}',
     "Infinity": b'{"id": -Infinity}',
     "depth": b'{"id":' + b"[" * 100_000 + b"]" * 100_000 + b"}",
-    "a huge number": b'{"id":' + b"9" * 5000 + b"}",
+    "huge number": b'{"id":' + b"9" * 5000 + b"}",
     "not UTF-8": b'{"id":"\xff"}',
-    "half of a pair of bytes": b'{"id":"a"}\x00',
+    "trailing NUL byte": b'{"id":"a"}\x00',
 }
 
 
@@ -237,12 +237,12 @@ def test_malformed_body_is_stored_and_rejected(db: None, body: bytes) -> None:
 
 UNUSUAL_BODIES = {
     "NUL": b'{"id":"evt_2","type":"a\\u0000b"}',
-    "half a character": b'{"id":"evt_2","type":"\\ud800"}',
-    "the same name twice": b'{"id":"x","id":"evt_2"}',
-    "a mark at the start": b'\xef\xbb\xbf{"id":"evt_2"}',
-    "another encoding": '{"id":"evt_2"}'.encode("utf-16"),
-    "an object for a text": b'{"id":"evt_2","type":{"a":1}}',
-    "a very long text": b'{"id":"evt_2","type":"' + b"a" * 100_000 + b'"}',
+    "lone surrogate": b'{"id":"evt_2","type":"\\ud800"}',
+    "duplicate key": b'{"id":"x","id":"evt_2"}',
+    "byte order mark": b'\xef\xbb\xbf{"id":"evt_2"}',
+    "UTF-16": '{"id":"evt_2"}'.encode("utf-16"),
+    "object instead of string": b'{"id":"evt_2","type":{"a":1}}',
+    "very long string": b'{"id":"evt_2","type":"' + b"a" * 100_000 + b'"}',
     "braces": b'{"id":"evt_2","type":"{actor} {0}"}',
 }
 

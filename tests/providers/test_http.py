@@ -44,12 +44,12 @@ def build_request(url: str, method: str = "POST") -> Request:
 def test_refused_connection_raises_not_sent(allow_loopback: None) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-    with pytest.raises(NotSentError, match="could not be reached"):
+    with pytest.raises(NotSentError, match="Could not connect to Example"):
         http_client.send(build_request(f"http://127.0.0.1:{port}/"))
 
 
 def test_dns_failure_raises_not_sent() -> None:
-    with pytest.raises(NotSentError, match="could not be resolved"):
+    with pytest.raises(NotSentError, match="Could not resolve host"):
         http_client.send(build_request("http://nowhere.invalid/"))
 
 
@@ -96,7 +96,7 @@ def test_failing_permit_callback_raises_not_sent(serve: Serve) -> None:
     server = serve(respond_with(200, {}))
 
     def failing_permit() -> bool:
-        raise OSError("the database is away")
+        raise OSError("database unavailable")
 
     with pytest.raises(NotSentError):
         http_client.send(build_request(server.url + "/"), permit=failing_permit)
@@ -116,11 +116,11 @@ def test_header_with_newline_is_not_sent_or_leaked(serve: Serve) -> None:
     "respond",
     [
         pytest.param(reset_connection, id="reset"),
-        pytest.param(respond_with_bytes(b""), id="closed without an answer"),
-        pytest.param(respond_with_bytes(b"HTTP/1.1 200 OK\r\nContent-Le"), id="half a head"),
-        pytest.param(respond_with_bytes(b"HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\n{"), id="half a body"),
+        pytest.param(respond_with_bytes(b""), id="closed without a response"),
+        pytest.param(respond_with_bytes(b"HTTP/1.1 200 OK\r\nContent-Le"), id="truncated headers"),
+        pytest.param(respond_with_bytes(b"HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\n{"), id="truncated body"),
         pytest.param(
-            respond_with_bytes(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{}"), id="half a chunk"
+            respond_with_bytes(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{}"), id="truncated chunk"
         ),
         pytest.param(respond_with_bytes(b"SSH-2.0-OpenSSH_9.6\r\n"), id="not HTTP"),
         pytest.param(
@@ -140,7 +140,7 @@ def test_timeout_raises_response_lost(serve: Serve) -> None:
     released = threading.Event()
     server = serve(respond_then_hang(released))
     started_at = time.monotonic()
-    with pytest.raises(ResponseLostError, match="no whole answer came in time"):
+    with pytest.raises(ResponseLostError, match="the response timed out"):
         http_client.send(build_request(server.url + "/"), Limits(total_seconds=0.3))
     released.set()
     assert time.monotonic() - started_at < 2
@@ -164,7 +164,7 @@ def test_slow_response_cannot_outlast_deadline(start: bytes, serve: Serve) -> No
 
 def test_oversized_response_raises_response_lost(serve: Serve) -> None:
     server = serve(respond_with(200, b"a" * 5000))
-    with pytest.raises(ResponseLostError, match="more than"):
+    with pytest.raises(ResponseLostError, match="KB limit"):
         http_client.send(build_request(server.url + "/"), Limits(max_bytes=1000))
 
 
@@ -176,7 +176,7 @@ def test_response_can_be_truncated_to_size_limit(serve: Serve) -> None:
 def test_gzip_bomb_is_rejected(serve: Serve) -> None:
     bomb = gzip.compress(b"0" * 20_000_000)
     server = serve(respond_with(200, bomb, {"Content-Encoding": "gzip"}))
-    with pytest.raises(ResponseLostError, match="more than"):
+    with pytest.raises(ResponseLostError, match="KB limit"):
         http_client.send(build_request(server.url + "/"))
 
 
@@ -258,7 +258,7 @@ def test_requests_are_logged_with_secrets_redacted(serve: Serve, log: list[str])
     assert log[0] == "→ POST /v1/x?note=•••"
     assert log[1].startswith("← 201 in ")
     assert log[2:3] == ["→ POST /v1/y"]
-    assert log[3].startswith("✕ The request reached Example")
+    assert log[3].startswith("✕ The request was sent to Example")
 
 
 def test_outcome_kinds_match_protocol() -> None:

@@ -198,7 +198,7 @@ def test_check_reports_status_latency_body_and_header(http: Provider, serve: Ser
     assert result.holds is True, result.message
     marks, texts = zip(*result.readings, strict=True)
     assert set(marks) == {"done"}
-    assert texts[0] == "answered 200"
+    assert texts[0] == "returned 200"
     assert any(text.startswith("took ") and text.endswith(" ms") for text in texts)
     assert texts[-1] == "X-Version: v2.30.4"
     assert server.requests[0].headers["authorization"] == "Bearer secret-123"
@@ -207,12 +207,12 @@ def test_check_reports_status_latency_body_and_header(http: Provider, serve: Ser
 @pytest.mark.parametrize(
     ("expectation", "message"),
     [
-        ({"status": 204}, "answered 200, wanted 204"),
-        ({"contains": "ready"}, "does not say “ready”"),
-        ({"header": "X-Version: v2.31.0"}, "X-Version is “v2.30.4”, wanted “v2.31.0”"),
-        ({"header": {"X-Build": ""}}, "X-Build is absent, wanted any"),
-        ({"json": {"status": "degraded"}}, "does not have"),
-        ({"within_ms": 0}, "wanted at most 0 ms"),
+        ({"status": 204}, "returned 200 (expected 204)"),
+        ({"contains": "ready"}, "does not contain “ready”"),
+        ({"header": "X-Version: v2.31.0"}, "X-Version is “v2.30.4”, expected “v2.31.0”"),
+        ({"header": {"X-Build": ""}}, "X-Build is missing, expected any value"),
+        ({"json": {"status": "degraded"}}, "does not match"),
+        ({"within_ms": 0}, "(maximum 0 ms)"),
     ],
 )
 def test_check_reports_unmet_expectation(expectation: Any, message: str, http: Provider, serve: Serve) -> None:
@@ -228,7 +228,7 @@ def test_check_is_not_retried(http: Provider, serve: Serve) -> None:
     assert len(server.requests) == 1
 
 
-def test_a_redirect_is_a_failed_check_and_is_not_followed(http: Provider, serve: Serve) -> None:
+def test_redirect_fails_check_and_is_not_followed(http: Provider, serve: Serve) -> None:
     server = serve(respond_with(302, b"", {"Location": "/elsewhere"}))
     assert http.examine(build_access(server), ActionCall("check", {"path": "/"})).holds is False
     assert [request.target for request in server.requests] == ["/"]

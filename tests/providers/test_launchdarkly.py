@@ -84,11 +84,14 @@ def test_required_approval_is_requested_once_and_needs_operator(
     outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     assert (outcome.kind, outcome.needs_operator, outcome.status) == (OutcomeKind.REJECTED, True, 405)
     assert "was not changed" in outcome.message
-    assert "adopt" in outcome.message
-    assert "has asked for it there: The approval request “Rolling back because of INC-1” waits" in outcome.message
+    assert "mark this step as done" in outcome.message
+    assert (
+        "requested approval in LaunchDarkly. Approval request “Rolling back because of INC-1” is pending review"
+        in outcome.message
+    )
     launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
     approval_requests = [effect for effect in simulators.effects("launchdarkly") if effect["kind"] == "ask_approval"]
-    assert len(approval_requests) == 1, "once, however often it is tried"
+    assert len(approval_requests) == 1, "a retry must not create a second approval request"
 
 
 def test_existing_approval_request_is_reported_and_never_applied(
@@ -104,11 +107,11 @@ def test_existing_approval_request_is_reported_and_never_applied(
     for kind in ("turnFlagOn", "turnFlagOff"):
         response = client("POST", requests_path, {"description": f"INC-1 {kind}", "instructions": [{"kind": kind}]})
     outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context)
-    assert "“INC-1 turnFlagOff” waits there for a review" in outcome.message
+    assert "“INC-1 turnFlagOff” is pending review" in outcome.message
     simulators.run_action("launchdarkly", "approve", request=response.json()["_id"])
     outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt)
     assert outcome.needs_operator
-    assert "is approved there and waits to be applied" in outcome.message
+    assert "is approved in LaunchDarkly but not yet applied" in outcome.message
     assert simulators.state("launchdarkly")["requests"][response.json()["_id"]]["status"] == "pending"
     assert launchdarkly.observe(access, FIRST_FLAG_OFF).seen is ObservedState.OTHER
 
@@ -139,7 +142,7 @@ def test_approval_required_responses_need_operator(
     )
     outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, needs_operator)
-    assert ("adopt this step" in outcome.message) is needs_operator
+    assert ("mark this step as done" in outcome.message) is needs_operator
     assert sum(request.method == "PATCH" for request in server.requests) == 1
 
 
@@ -149,7 +152,7 @@ def test_scheduled_change_warns_but_does_not_block(
     simulators.update_settings("launchdarkly", scheduled=[FLAGS[0]])
     ((level, text),) = launchdarkly.settle(access, OFF).notes
     assert level == "warning"
-    assert text.startswith(f"A change of {FLAGS[0]} is scheduled at LaunchDarkly: it turns it on on ")
+    assert text.startswith(f"A scheduled change in LaunchDarkly will turn on {FLAGS[0]} on ")
     assert launchdarkly.apply(access, FIRST_FLAG_OFF, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
@@ -158,13 +161,14 @@ def test_restore_targeting_restores_rollout_and_has_inverse(
 ) -> None:
     half_rollout = {"rollout": {"variations": [{"variation": 0, "weight": 50_000}, {"variation": 1, "weight": 50_000}]}}
     rules = [{"_id": "r1", "clauses": [], "variation": 1, "trackEvents": False}]
+    # The flag is seeded at version 7; these changes create versions 8 and 9.
     for settings in ({"fallthrough": half_rollout}, {"fallthrough": {"variation": 1}, "rules": rules}):
         simulators.run_action("launchdarkly", "switch", project="portal", flag=FLAGS[0], settings=settings)
     resolved = launchdarkly.settle(access, ActionCall("restore_targeting", {"flag": FLAGS[0]}))
     assert resolved.parameters == {"version": 8}
     call = ActionCall("restore_targeting", {"flag": FLAGS[0], **resolved.parameters})
     before = launchdarkly.observe(access, call)
-    assert "fallthrough, rules differ from version 8" in before.summary
+    assert "Differences from version 8: fallthrough, rules" in before.summary
     assert launchdarkly.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert launchdarkly.observe(access, call).seen is ObservedState.DESIRED
     undo = launchdarkly.inverse_of(call, before)
@@ -200,7 +204,7 @@ def test_conflict_is_retryable(
     assert launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt).kind is OutcomeKind.SUCCEEDED
 
 
-def test_an_unknown_flag_is_named(
+def test_unknown_flag_is_named_in_errors(
     launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     call = ActionCall("flags_off", {"flags": ["ghost"]}, part="ghost")
@@ -282,7 +286,7 @@ def test_preflight_reports_token_role(
     simulators.update_settings("launchdarkly", role=role)
     (role_finding,) = [finding for finding in launchdarkly.check(access) if finding.code == "rights"]
     assert role_finding.level == level
-    assert ("tells only when it is used" in role_finding.message) is (role == "custom")
+    assert ("cannot be checked in advance" in role_finding.message) is (role == "custom")
 
 
 def test_approval_tag_causes_warning_and_needs_operator(

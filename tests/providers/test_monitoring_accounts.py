@@ -39,7 +39,7 @@ def test_connection_is_checked_on_creation(admin: Client, simulators: Simulators
     response = admin.post(f"/connections/new/{slug}/", build_form_data(simulators, slug), follow=True)
     assert response.status_code == 200
     page = page_text(response)
-    assert "Can be used" in page
+    assert "Connected" in page
     for secret in simulators.describe()[slug]["credentials"].values():
         assert secret not in page
     assert Connection.objects.get().check_ok is True
@@ -50,7 +50,7 @@ def test_webhook_only_provider_needs_no_base_url(admin: Client, simulators: Simu
     response = admin.post(
         f"/connections/new/{slug}/", {**build_form_data(simulators, slug), "base_url": ""}, follow=True
     )
-    assert "It can send its alerts all the same" in page_text(response)
+    assert "can still send alerts" in page_text(response)
     assert f"/hooks/{slug}/{Connection.objects.get().pk}" in page_text(response)
 
 

@@ -22,6 +22,7 @@ from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with
 
 OPERATIONS_SECONDS = 9  # four operations of two seconds
+# The seed's main branch gained the column v2_31_0 less than an hour ago, so it shows whether a restore took effect.
 PRESERVED_BRANCH = "main-before-rp-marker-1"
 RESTORE_TO_LSN = ActionCall("restore", {"lsn": "2/F49F000"})
 RESTORE_PRESERVED = ActionCall("restore_preserved", {"preserved": PRESERVED_BRANCH})
@@ -112,7 +113,7 @@ def test_preserved_branch_can_be_restored_to_earlier_time(
 ) -> None:
     neon.apply(access, ActionCall("restore", {"time": iso_time_ago(minutes=1)}), attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
-    assert "v2_31_0" in get_project_state(simulators)["schema"], "not far enough"
+    assert "v2_31_0" in get_project_state(simulators)["schema"], "the first restore did not go back far enough"
     earlier_restore = ActionCall("restore_preserved", {"preserved": PRESERVED_BRANCH, "time": iso_time_ago(hours=1)})
     preview = neon.airlock(access, earlier_restore)
     assert preview is not None
@@ -139,6 +140,7 @@ def test_snapshot_restore_replaces_branch_and_preserves_previous_state(
     preview = neon.airlock(access, call)
     assert preview is not None
     assert (preview.lost_from, preview.refusals) == (backup.made_at, ())
+    # The first attempt creates a branch from the snapshot; the second swaps it in.
     first_outcome = neon.apply(access, call, attempt_context)
     assert (first_outcome.kind, first_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 2)
     assert "v2_31_0" in get_project_state(simulators)["schema"], "nothing has changed for applications yet"
@@ -148,11 +150,14 @@ def test_snapshot_restore_replaces_branch_and_preserves_previous_state(
     simulators.advance(OPERATIONS_SECONDS)
     assert neon.verify(access, call, attempt_context).proof is VerificationStatus.SATISFIED
     assert "v2_31_0" not in get_project_state(simulators)["schema"]
-    assert neon.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "and is not done twice"
+    assert neon.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, (
+        "a repeated attempt succeeds without another request"
+    )
     assert len(simulators.effects("neon")) == 2
     for branch_id in ("br-main-motion-mavericks", "main", ""):
         observation = neon.observe(connect("neon", settings={"branch_id": branch_id}), RESTORE_TO_LSN)
-        assert observation.readings["branch"] == "main", "the branch with the new id counts from now on"
+        assert observation.readings["branch"] == "main", "the connection resolves to the replacement branch"
+    # Restoring the preserved branch undoes the restore.
     second_attempt = replace(attempt_context, marker="rp-marker-2")
     assert neon.apply(access, RESTORE_PRESERVED, second_attempt).kind is OutcomeKind.SUCCEEDED
     assert "v2_31_0" in get_project_state(simulators)["schema"]
@@ -162,14 +167,14 @@ def test_missing_or_ambiguous_snapshot_is_rejected(
     neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("restore_snapshot", {"snapshot": "nightly"})
-    assert "no snapshot “nightly”" in neon.apply(access, call, attempt_context).message
+    assert "Snapshot “nightly” not found" in neon.apply(access, call, attempt_context).message
     for hours in (1, 2):
         simulators.run_action(
             "neon", "snapshot", organisation="motion-mavericks", name="nightly", seconds_ago=3600 * hours
         )
     preview = neon.airlock(access, call)
     assert preview is not None
-    assert "2 snapshots called “nightly”. Name one by its id" in preview.refusals[0]
+    assert "2 Neon snapshots are named “nightly”. Specify one by ID" in preview.refusals[0]
     assert simulators.journal("neon") == []
 
 
@@ -188,7 +193,7 @@ def test_destructive_preview_reports_loss_window_and_safety_copy(neon: Provider,
     assert preview.lost_from == restore_time
     assert preview.lost_until is not None
     assert timedelta(minutes=65) <= preview.lost_until - restore_time < timedelta(minutes=66)
-    assert "1 h 5 min" in preview.loses
+    assert "1h 5m" in preview.loses
     assert "main-before-" in preview.safety_copy
     assert preview.refusals == ()
 
@@ -200,7 +205,7 @@ def test_destructive_preview_has_no_loss_window_for_lsn(neon: Provider, access: 
     assert "LSN 2/F49F000" in preview.loses
 
 
-@pytest.mark.parametrize(("span", "message"), [({"days": 8}, "outside"), ({"hours": -1}, "not come yet")], ids=str)
+@pytest.mark.parametrize(("span", "message"), [({"days": 8}, "outside"), ({"hours": -1}, "is in the future")], ids=str)
 def test_unrestorable_time_is_rejected_in_preview_and_apply(
     span: dict[str, float],
     message: str,
@@ -228,7 +233,7 @@ def test_shorter_history_retention_applies_immediately(
     simulators.update_settings("neon", history_retention_seconds=6 * 3600)
     result = neon.examine(access, call)
     assert result.holds is False
-    assert "6 h" in result.message
+    assert "retains 6h" in result.message
 
 
 def test_restricted_branch_is_rejected_with_reason(
@@ -261,7 +266,7 @@ def test_failed_operation_fails_verification(
     simulators.advance(OPERATIONS_SECONDS)
     verification = neon.verify(access, RESTORE_TO_LSN, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
-    assert "gave up on apply_config" in verification.message
+    assert "operations failed: apply_config" in verification.message
     assert PRESERVED_BRANCH in verification.message
 
 
@@ -329,7 +334,9 @@ def test_preview_branch_leaves_main_unchanged_and_has_inverse(
     assert neon.observe(access, PREVIEW, attempt_context).in_progress
     simulators.advance(OPERATIONS_SECONDS)
     assert neon.verify(access, PREVIEW, attempt_context).proof is VerificationStatus.SATISFIED
-    assert neon.inverse_of(PREVIEW, neon.observe(access, PREVIEW)) is None, "it was there before"
+    assert neon.inverse_of(PREVIEW, neon.observe(access, PREVIEW)) is None, (
+        "nothing to undo if the preview already existed"
+    )
     assert get_project_state(simulators)["schema"] == before
     assert neon.apply(access, inverse, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(OPERATIONS_SECONDS)
@@ -346,7 +353,7 @@ def test_preview_branch_of_other_restore_point_is_rejected(
     assert neon.observe(access, other_preview, attempt_context).seen is ObservedState.OTHER
     outcome = neon.apply(access, other_preview, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "not of" in outcome.message
+    assert "not LSN 2/F49F100" in outcome.message
 
 
 @pytest.mark.parametrize("name", ["main", "staging", "main-before-2026-audit", "br-main-motion-mavericks", "preview- "])
@@ -363,7 +370,7 @@ def test_preview_check_reads_schema(neon: Provider, access: ConnectionConfig) ->
     parameters = {"name": "preview-share-links", "database": "portal", "contains": "v2_31_0"}
     result = neon.examine(access, ActionCall("preview", parameters))
     assert result.holds is False
-    assert "not in it" in result.message
+    assert "is not in the schema" in result.message
     assert neon.examine(access, ActionCall("preview", {"name": "preview-nowhere"})).holds is False
     assert neon.examine(access, ActionCall("preview", {**parameters, "database": "shop"})).holds is None
 
@@ -410,7 +417,7 @@ def test_preflight_reports_scope_history_and_branch_limit(
 ) -> None:
     findings = {finding.code: finding for finding in neon.check(access)}
     assert {"project", "scope", "rights", "branch", "history", "plan"} <= set(findings)
-    assert "7 d" in findings["history"].message
+    assert "retains 7d" in findings["history"].message
     simulators.update_settings("neon", history_retention_seconds=6 * 3600)
     assert {finding.code: finding.level for finding in neon.check(access)}["history"] == "warning"
 

@@ -19,8 +19,8 @@ def test_adapter_has_simulator_and_contract_cases(slug: str) -> None:
     missing_actions = {action.name for action in provider.actions} - {
         case.call.action for case in ACTION_CASES if case.slug == slug
     }
-    assert missing_actions == set(), "Add an ordinary use of each to ACTION_CASES in tests/providers/cast.py."
+    assert missing_actions == set(), "Add a typical call of each action to ACTION_CASES in tests/providers/cast.py."
     missing_checks = {check.name for check in provider.checks} - {
         case.call.action for case in CHECK_CASES if case.slug == slug
     }
-    assert missing_checks == set(), "Add an ordinary question for each to CHECK_CASES in tests/providers/cast.py."
+    assert missing_checks == set(), "Add a typical call of each check to CHECK_CASES in tests/providers/cast.py."

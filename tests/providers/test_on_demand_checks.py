@@ -47,7 +47,7 @@ def connection(vendor: FakeVendor, team: Organisation) -> Connection:
 
 
 def post_check(team: Organisation, connection: Connection, body: Any, role: str = "incident-commander") -> Any:
-    """Run a check through the API as a person with this role."""
+    """Run a check through the API as a user with this role."""
     client = api_client_for(PersonFactory(organisation=team, roles=[role]))
     return client.post(f"/api/v1/connections/{connection.pk}/examinations", body, content_type="application/json")
 
@@ -58,6 +58,7 @@ def test_api_returns_check_result_and_records_audit_event(team: Organisation, co
     assert response.status_code == 200, response.content
     payload = response.json()
     assert payload["holds"] is True
+    # 0.2 and 1200 are the defaults of FakeVendor.
     assert (payload["value"], payload["unit"], payload["window_seconds"], payload["samples"]) == (0.2, "%", 300.0, 1200)
     assert payload["readings"] == [{"mark": "done", "text": payload["message"]}]
     events = Event.objects.filter(subject_kind="connection").order_by("-seq")
@@ -76,10 +77,10 @@ def test_unreadable_source_gives_unknown_result(team: Organisation, connection: 
 @pytest.mark.parametrize(
     ("body", "field", "message"),
     [
-        ({"check": "guess"}, "check", "Foreign has no check “guess”"),
-        ({"check": "loss_share", "parameters": {"below": 1}}, "parameters", "“window_minutes” is missing"),
-        ({"check": "loss_share", "parameters": {"window_minutes": 1, "below": 1}}, "parameters", "of 5 minutes"),
-        ({"check": "health", "parameters": {"part": "a", "b": 1}}, "parameters", "no parameter “b”"),
+        ({"check": "guess"}, "check", "Foreign does not support the check “guess”"),
+        ({"check": "loss_share", "parameters": {"below": 1}}, "parameters", "“window_minutes” is required"),
+        ({"check": "loss_share", "parameters": {"window_minutes": 1, "below": 1}}, "parameters", "at least 5 minutes"),
+        ({"check": "health", "parameters": {"part": "a", "b": 1}}, "parameters", "unknown parameter “b”"),
     ],
 )
 def test_invalid_check_returns_422_without_calling_provider(
@@ -105,14 +106,14 @@ def test_undecryptable_credentials_give_unknown_result(team: Organisation, conne
 def test_page_runs_check_and_shows_result(team: Organisation, connection: Connection, vendor: FakeVendor) -> None:
     client = sign_in(PersonFactory(organisation=team, roles=["incident-commander"]))
     url = f"/connections/{connection.pk}/"
-    assert "Ask: Share of failed requests" in client.get(url).content.decode()
+    assert "Check: Share of failed requests" in client.get(url).content.decode()
     vendor.rate = 7.5
     response = client.post(f"{url}examinations/", RATE_FORM_DATA)
     assert response.status_code == 200
-    assert "7.5 % over 5 min, from 1200 samples; wanted below 1 %." in response.content.decode()
+    assert "7.5% over 5m (1200 samples); expected below 1%." in response.content.decode()
     response = client.post(f"{url}examinations/", {**RATE_FORM_DATA, "loss_share-window_minutes": "1"})
     assert response.status_code == 422
-    assert "only for windows of 5 minutes" in response.content.decode()
+    assert "requires a window of at least 5 minutes" in response.content.decode()
     response = client.post(f"{url}examinations/", {"check": "health", "health-part": "api"})
     assert "api is well." in response.content.decode()
     assert client.post(f"{url}examinations/", {"check": "guess"}).status_code == 422
@@ -120,4 +121,4 @@ def test_page_runs_check_and_shows_result(team: Organisation, connection: Connec
 
 def test_read_only_role_sees_no_check_forms(team: Organisation, connection: Connection) -> None:
     client = sign_in(PersonFactory(organisation=team, roles=["client-success-lead"]))
-    assert "Ask: Share" not in client.get(f"/connections/{connection.pk}/").content.decode()
+    assert "Check: Share" not in client.get(f"/connections/{connection.pk}/").content.decode()

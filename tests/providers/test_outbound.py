@@ -38,7 +38,7 @@ DNS_RECORDS = {
 def fake_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     """Resolve hostnames from `DNS_RECORDS`. IP literals never reach this function."""
     if host not in DNS_RECORDS:
-        raise UnknownHostError(f"The name {host} could not be resolved.")
+        raise UnknownHostError(f"Could not resolve host {host}.")
     return [ipaddress.ip_address(text) for text in DNS_RECORDS[host]]
 
 
@@ -233,7 +233,7 @@ def test_dns_rebinding_is_blocked_at_connect_time() -> None:
 
     rebinding_policy = EgressPolicy(lookup=rebinding)
     egress_policy.validate_url("http://evil.example/", rebinding_policy)
-    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+    with pytest.raises(http_client.NotSentError, match="not a public host"):
         http_client.send(
             http_client.Request("X", "GET", "http://evil.example/", {}), http_client.Limits(policy=rebinding_policy)
         )
@@ -253,7 +253,7 @@ def test_connection_uses_validated_ip_and_original_host_header(serve: Serve) -> 
     assert server.requests[0].headers["host"] == f"provider.example:{server.port}"
 
 
-def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, attempt_context: AttemptContext) -> None:
+def test_redirect_to_private_address_is_not_followed(serve: Serve, attempt_context: AttemptContext) -> None:
     server = serve(
         respond_by_route({"POST /go": respond_with(302, b"", {"Location": "http://169.254.169.254/latest/"})})
     )
@@ -274,7 +274,7 @@ def send_get(url: str, policy: EgressPolicy = PUBLIC_POLICY) -> http_client.Resp
 
 def failing_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
     """Fail like DNS in a network where only the proxy can resolve external names."""
-    raise egress_policy.UnknownHostError(f"The name {host} could not be resolved.")
+    raise egress_policy.UnknownHostError(f"Could not resolve host {host}.")
 
 
 @pytest.mark.parametrize("policy", [PUBLIC_POLICY, EgressPolicy(lookup=failing_lookup)])
@@ -293,9 +293,7 @@ def test_public_hosts_are_reached_through_configured_proxy(
 def test_proxy_rejection_raises_not_sent(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     proxy = serve(respond_with_bytes(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"))
     monkeypatch.setenv("HTTPS_PROXY", proxy.url)
-    with pytest.raises(
-        http_client.NotSentError, match="407 Proxy Authentication Required; HTTPS_PROXY needs its user name"
-    ):
+    with pytest.raises(http_client.NotSentError, match="407 Proxy Authentication Required; add the proxy username"):
         send_get("http://api.example/")
 
 
@@ -306,7 +304,7 @@ def test_proxy_is_bypassed_for_private_addresses_and_no_proxy_hosts(
     for name in ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"):
         monkeypatch.setenv(name, proxy.url)
     assert http_client.send(http_client.Request("X", "GET", f"{server.url}/", {})).status == 200
-    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+    with pytest.raises(http_client.NotSentError, match="not a public host"):
         send_get("http://10.0.0.7/")
     monkeypatch.setenv("NO_PROXY", "harbour.example")
     assert network_proxy.get_proxy_for("api.harbour.example", 443) is None

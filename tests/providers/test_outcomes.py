@@ -16,7 +16,7 @@ NOW = 1_763_600_000.0  # Thu, 20 Nov 2025 00:53:20 GMT
         ({"retry-after": "7"}, 7),
         ({"retry-after": "0"}, 0),
         ({"retry-after": "1.5"}, 1.5),
-        ({"retry-after": "999999"}, 300),
+        ({"retry-after": "999999"}, 300),  # capped at five minutes
         ({"retry-after": "-5"}, None),
         ({"retry-after": "soon"}, None),
         ({"retry-after": "Thu, 20 Nov 2025 00:53:30 GMT"}, 10),
@@ -49,7 +49,7 @@ def test_status_code_maps_to_outcome_kind(status: int, kind: OutcomeKind) -> Non
     outcome = classify_error_response(Response("Example", status, {"retry-after": "3"}, b"", 0.1), "do it", "no")
     assert outcome.kind is kind
     assert outcome.status == status or kind is OutcomeKind.REJECTED
-    assert "Example answered" in outcome.message
+    assert "Example returned" in outcome.message
     assert ("othing was changed" in outcome.message) == (kind is not OutcomeKind.AMBIGUOUS)
 
 

@@ -64,7 +64,7 @@ def _always_observe_desired(observe: Any, *args: Any) -> Any:
 
 
 def _observe_unstable_identity(observe: Any, *args: Any) -> Any:
-    return replace(observe(*args), identity=f"look {next(OBSERVATION_COUNTER)}")
+    return replace(observe(*args), identity=f"observation {next(OBSERVATION_COUNTER)}")
 
 
 OBSERVATION_COUNTER = itertools.count()
@@ -73,43 +73,43 @@ REJECTED_REQUEST_PARAMS = {"fault": {"kind": "status", "status": 422}, "kind": O
 # Bug name -> (buggy adapter, contract test that detects it, parameters for that test).
 INJECTED_BUGS: dict[str, tuple[BuggyAdapter, Callable[..., None], dict[str, Any]]] = {
     "sends twice": (BuggyAdapter(apply=_apply_twice), contract.test_applied_action_is_observed_and_verified, {}),
-    "repeats what was refused": (
+    "repeats a rejected request": (
         BuggyAdapter(apply=_apply_twice),
         contract.test_request_without_effect_maps_to_expected_outcome,
         REJECTED_REQUEST_PARAMS,
     ),
-    "calls a lost request refused": (
+    "reports a lost request as rejected": (
         BuggyAdapter(apply=_swap_outcome(OutcomeKind.AMBIGUOUS, OutcomeKind.REJECTED)),
         contract.test_request_without_effect_maps_to_expected_outcome,
         LOST_REQUEST_PARAMS,
     ),
-    "calls a lost answer a success": (
+    "reports a lost response as success": (
         BuggyAdapter(apply=_swap_outcome(OutcomeKind.AMBIGUOUS, OutcomeKind.SUCCEEDED)),
         contract.test_corrupted_response_is_ambiguous_and_resolved_by_observation,
         {"kind": "reset_after"},
     ),
-    "sees what it wishes": (
+    "always observes the desired state": (
         BuggyAdapter(observe=_always_observe_desired),
         contract.test_unreadable_state_is_reported_not_raised,
         {"kind": "html"},
     ),
-    "never finds the same twice": (
+    "observes an unstable identity": (
         BuggyAdapter(observe=_observe_unstable_identity),
         contract.test_observation_is_read_only_and_stable,
         {},
     ),
-    "sends without permission": (BuggyAdapter(apply=_ignore_permit), contract.test_revoked_permit_stops_request, {}),
-    "calls any address": (
+    "ignores the permit": (BuggyAdapter(apply=_ignore_permit), contract.test_revoked_permit_stops_request, {}),
+    "ignores the outbound policy": (
         BuggyAdapter(apply=_ignore_outbound_policy),
         contract.test_disallowed_url_is_never_requested,
         {},
     ),
-    "tells its credentials": (
+    "leaks credentials": (
         BuggyAdapter(apply=_leak_credentials),
         contract.test_secret_echoed_by_provider_is_redacted,
         {},
     ),
-    "takes any call": (
+    "skips validation": (
         BuggyAdapter(problems=lambda *_: []),
         contract.test_invalid_call_is_rejected_before_any_request,
         {},
@@ -119,7 +119,7 @@ INJECTED_BUGS: dict[str, tuple[BuggyAdapter, Callable[..., None], dict[str, Any]
 
 @pytest.fixture
 def action_case() -> ActionCase:
-    """The action action_case that the buggy adapter runs."""
+    """The action case that the buggy adapter runs."""
     return next(action_case for action_case in ONE_ACTION_PER_PROVIDER if action_case.slug == "launchdarkly")
 
 

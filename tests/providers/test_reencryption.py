@@ -42,14 +42,15 @@ def test_old_key_can_be_removed_after_reencryption(settings: Any, capsys: pytest
     codes = RecoveryCodes(Authenticator.objects.get(user=user, type="recovery_codes")).get_unused_codes()
     settings.ENCRYPTION_KEYS = [NEW, OLD]
     assert list_key_findings()[0][0] == doctor.WARNING
-    assert "3 stored secrets still need an older key" in list_key_findings()[0][1]
+    # The connection's credentials, the TOTP secret and the recovery codes.
+    assert "3 stored secrets are still encrypted with an old key" in list_key_findings()[0][1]
 
     for count in (3, 0):  # idempotent
         with pytest.raises(SystemExit) as exc_info:
             call_command("reseal")
         assert exc_info.value.code == 0
-        assert f"Sealed {count} with the newest key; 3 are" in capsys.readouterr().out
-    assert "can be taken away" in list_key_findings()[0][1]
+        assert f"Re-encrypted {count} credentials; 3 now use the newest key" in capsys.readouterr().out
+    assert "can be removed" in list_key_findings()[0][1]
     assert Event.objects.get(kind="connection.credentials_resealed").organisation_id == connection.organisation_id
 
     settings.ENCRYPTION_KEYS = [NEW]
@@ -69,6 +70,7 @@ def test_interrupted_reencryption_resumes(settings: Any, monkeypatch: pytest.Mon
     with pytest.raises(ZeroDivisionError):
         key_rotation.reencrypt_all()
     monkeypatch.undo()
+    # The connection was re-encrypted; the two authenticators remain.
     assert key_rotation.get_key_usage().outdated_count == 2
     assert key_rotation.reencrypt_all() == 2
 
@@ -79,12 +81,12 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
     with pytest.raises(SystemExit) as exc_info:
         call_command("reseal")
     assert exc_info.value.code == 1
-    assert f"No key opens the connection “{connection.name}”" in capsys.readouterr().err
+    assert f"Could not decrypt connection “{connection.name}”" in capsys.readouterr().err
     assert Connection.objects.get(pk=connection.pk).encrypted_credentials == connection.encrypted_credentials
     levels, texts = zip(*list_key_findings(), strict=True)
     assert set(levels) == {doctor.ERROR}
     assert (
-        f"3 of 3 stored secrets cannot be opened with ENCRYPTION_KEYS: the connection “{connection.name}”" in texts[-1]
+        f"3 of 3 stored secrets cannot be decrypted with ENCRYPTION_KEYS: connection “{connection.name}”" in texts[-1]
     )
 
 

@@ -20,7 +20,7 @@ def test_builtin_providers_are_registered() -> None:
     assert registry.get_provider("vercel") is registry.get_provider("vercel")
 
 
-def test_an_unknown_slug_is_refused() -> None:
+def test_unknown_slug_raises() -> None:
     with pytest.raises(registry.UnknownProviderError):
         registry.get_provider("teletype")
 
@@ -129,7 +129,7 @@ def test_action_and_field_names_are_backward_compatible(slug: str) -> None:
             for parameter in provider.action(name).parameters
             if parameter.required and parameter.name not in stable_parameters
         ]
-        assert new_required == [], "what was written for it before must still be complete"
+        assert new_required == [], "a new required parameter would break existing playbooks"
 
 
 def test_vercel_and_kubernetes_host_releases() -> None:

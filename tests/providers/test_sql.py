@@ -46,7 +46,7 @@ from tests.providers.relay import COMMIT, Relay, write_certificate
 DATABASE_NAME = f"sql_scripts_{os.getpid()}"
 FIX_SQL = "UPDATE orders SET state = 'open' WHERE state = 'lost'"
 VERIFICATION_QUERY = {"look": "SELECT count(*) FROM orders WHERE state = 'lost'", "wanted": "0"}
-NO_COPY = {"no_copy_because": "It only opens orders again."}
+NO_COPY = {"no_copy_because": "It only reopens orders."}
 
 
 def build_script_call(text: str, **overrides: Any) -> ActionCall:
@@ -99,7 +99,7 @@ def sql() -> Provider:
 # --- single transaction ---
 
 
-def test_a_script_is_committed_with_a_count_for_each_statement(
+def test_script_is_committed_and_reports_rows_per_statement(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any, log: list[str]
 ) -> None:
     call = build_script_call(
@@ -119,7 +119,7 @@ def test_unexpected_row_count_rolls_back(
 ) -> None:
     outcome = sql.apply(access, build_script_call(FIX_SQL, expected_rows=3), attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "hit 2 rows where 3 were expected" in outcome.message
+    assert "affected 2 rows; expected 3" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
@@ -130,8 +130,8 @@ def test_error_in_last_statement_rolls_back_all(
         access, build_script_call(f"{FIX_SQL}; INSERT INTO orders VALUES (1, 'secret-row', 'x')"), attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "23505" in outcome.message
-    assert "(id)=(1)" not in outcome.message, "details quote rows"
+    assert "23505" in outcome.message  # unique_violation
+    assert "(id)=(1)" not in outcome.message, "error details would leak row data"
     assert count_lost_orders(orders_db) == 2
 
 
@@ -142,7 +142,7 @@ def test_failed_verification_query_rolls_back(
         access, build_verified_script_call("UPDATE orders SET state = 'open' WHERE id = 4"), attempt_context
     )
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "its own query gives “1”, not “0”" in outcome.message
+    assert "verification query returned “1”; expected “0”" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
@@ -174,7 +174,7 @@ def test_lost_commit_response_is_ambiguous_until_observed(
     relay.cut_at, relay.deliver = COMMIT, delivered
     outcome = sql.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
-    assert "look at the provider's state" in outcome.message
+    assert "Check the provider's state" in outcome.message
     relay.cut_at = b""
     relay.swallowing.clear()
     assert sql.observe(access, call, attempt_context).seen is (
@@ -189,7 +189,7 @@ def test_disconnect_before_commit_changes_nothing(
     relay.cut_at = b"UPDATE orders"
     outcome = sql.apply(access, build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
-    assert "nothing was changed" in outcome.message
+    assert "Nothing was changed" in outcome.message
     assert count_lost_orders(orders_db) == 2
 
 
@@ -199,6 +199,7 @@ def test_lock_timeout_rolls_back_and_retries_later(
     with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
         other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
         outcome = sql.apply(access, build_script_call(FIX_SQL, lock_seconds=0.1), attempt_context)
+    # 55P03 is lock_not_available.
     assert (outcome.kind, "55P03" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
     assert count_lost_orders(orders_db) == 2
 
@@ -209,6 +210,7 @@ def test_statement_timeout_rolls_back_and_retries_later(
     outcome = sql.apply(
         access, build_script_call(f"{FIX_SQL}; SELECT pg_sleep(9)", statement_seconds=0.1), attempt_context
     )
+    # 57014 is query_canceled.
     assert (outcome.kind, "57014" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
     assert count_lost_orders(orders_db) == 2
 
@@ -242,7 +244,7 @@ def test_stalled_connection_is_abandoned_at_deadline(
 ) -> None:
     relay.cut_at, relay.hold = stall_at, True
     outcome = sql.apply(access, build_script_call(FIX_SQL), replace(attempt_context, deadline_seconds=0.4))
-    assert (outcome.kind, "the time was over" in outcome.message) == (kind, True), outcome.message
+    assert (outcome.kind, "timed out" in outcome.message) == (kind, True), outcome.message
     assert count_lost_orders(orders_db) == (0 if stall_at == COMMIT else 2)
 
 
@@ -275,19 +277,19 @@ def with_long_lock_timeout(call: ActionCall) -> ActionCall:
     return replace(call, parameters={**call.parameters, "lock_seconds": 4})
 
 
-def wait_for_lock(rows: psycopg.Connection[Any]) -> None:
+def wait_for_lock(connection: psycopg.Connection[Any]) -> None:
     """Wait until the script waits for the row."""
     for _ in range(200):
-        waiting = rows.execute(
+        waiting = connection.execute(
             "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = %s", [DATABASE_NAME]
         )
         if waiting.fetchone():
             return
         time.sleep(0.02)
-    raise AssertionError("the script never came to the row")
+    raise AssertionError("the script never waited for the row lock")
 
 
-@pytest.mark.parametrize("permits", [[False], [True, False]], ids=["at the beginning", "before the COMMIT"])
+@pytest.mark.parametrize("permits", [[False], [True, False]], ids=["before BEGIN", "before COMMIT"])
 def test_revoked_permit_rolls_back(
     permits: list[bool], sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
@@ -302,12 +304,12 @@ def test_revoked_permit_rolls_back(
 def test_timeouts_apply_within_script(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
-    text = "CREATE TABLE told AS SELECT current_setting('statement_timeout') s, current_setting('lock_timeout') l"
+    text = "CREATE TABLE timeouts AS SELECT current_setting('statement_timeout') s, current_setting('lock_timeout') l"
     assert (
         sql.apply(access, build_script_call(text, statement_seconds=2, lock_seconds=1), attempt_context).kind
         is OutcomeKind.SUCCEEDED
     )
-    assert orders_db.execute("SELECT s, l FROM told").fetchone() == ("2s", "1s")
+    assert orders_db.execute("SELECT s, l FROM timeouts").fetchone() == ("2s", "1s")
 
 
 # --- safety copies and the destructive preview ---
@@ -329,7 +331,7 @@ def test_table_copy_is_complete_and_idempotent(
     assert "orders: 5 rows." in outcome.message
     assert sql.verify(access, COPY_CALL, attempt_context).proof is VerificationStatus.SATISFIED
     orders_db.execute("DELETE FROM orders")
-    assert "there already" in sql.apply(access, COPY_CALL, second_attempt).message
+    assert "already exists" in sql.apply(access, COPY_CALL, second_attempt).message
     assert orders_db.execute('SELECT count(*) FROM "rollback_copy_rb-7".orders').fetchone() == (5,)
 
 
@@ -346,14 +348,14 @@ def test_new_copy_preserves_copy_from_earlier_run(
     assert sql.verify(access, COPY_CALL, later).proof is VerificationStatus.SATISFIED
     schema_query = "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'rollback_copy_rb-7%' ORDER BY 1"
     new, old = [name for (name,) in orders_db.execute(schema_query).fetchall()]
-    assert f"The copy of before is now the schema {old}." in outcome.message
+    assert f"Renamed the previous copy to {old}." in outcome.message
     assert [orders_db.execute(f'SELECT count(*) FROM "{schema}".orders').fetchone() for schema in (new, old)] == [
         (6,),
         (5,),
     ]
 
 
-def test_a_copy_of_other_tables_is_not_replaced(
+def test_existing_copy_of_other_tables_is_not_replaced(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     orders_db.execute("CREATE TABLE invoices (id int)")
@@ -361,7 +363,7 @@ def test_a_copy_of_other_tables_is_not_replaced(
     other_call = ActionCall("copy_tables", {"tables": ["invoices"], "copy": "RB-7"})
     rejection = sql.apply(access, other_call, replace(attempt_context, marker="rp-marker-2"))
     assert rejection.kind is OutcomeKind.REJECTED
-    assert "already, without invoices" in rejection.message
+    assert "already exists and does not include invoices" in rejection.message
 
 
 def test_copy_with_missing_table_creates_nothing(
@@ -382,15 +384,15 @@ def test_script_requires_its_safety_copy(
     call = build_script_call("DELETE FROM orders", copy="RB-7")
     preview = sql.airlock(access, call)
     assert preview is not None
-    assert "does not run without it" in preview.safety_copy
+    assert "does not run without that copy" in preview.safety_copy
     rejection = sql.apply(access, call, attempt_context)
     assert rejection.kind is OutcomeKind.REJECTED
-    assert "is not there" in rejection.message
+    assert "does not exist" in rejection.message
     assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     updated_preview = sql.airlock(access, call)
     assert updated_preview is not None
     assert updated_preview.safety_copy.startswith(
-        "“RB-7”, which holds orders. Safety copy by the Rollback Portal, made 2"
+        "“RB-7”, containing orders. Safety copy by the Rollback Portal, made 2"
     )
     assert sql.apply(access, call, second_attempt).kind is OutcomeKind.SUCCEEDED
     assert orders_db.execute("SELECT count(*) FROM orders").fetchone() == (0,)
@@ -403,7 +405,7 @@ def test_script_rejects_copy_from_earlier_run(
     later = replace(attempt_context, run="77b0aa51c9f0", idempotency_key="idem-2", marker="rp-marker-2")
     outcome = sql.apply(access, build_script_call("DELETE FROM orders", copy="RB-7"), later)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "is of another run" in outcome.message
+    assert "belongs to another run" in outcome.message
     assert sql.apply(access, COPY_CALL, later).kind is OutcomeKind.SUCCEEDED
     assert sql.apply(access, build_script_call("DELETE FROM orders", copy="RB-7"), later).kind is OutcomeKind.SUCCEEDED
 
@@ -422,7 +424,7 @@ def test_script_rejects_stale_copy(
     call = build_script_call("DELETE FROM orders", copy="RB-7")
     preview = sql.airlock(access, call)
     assert preview is not None
-    assert "to be made by an earlier step" in preview.safety_copy
+    assert "which an earlier step must create" in preview.safety_copy
     rejection = sql.apply(access, call, second_attempt)
     assert rejection.kind is OutcomeKind.REJECTED
     assert "“RB-7” is too old" in rejection.message
@@ -433,8 +435,8 @@ def test_preview_counts_statements_by_type(sql: Provider, access: ConnectionConf
     preview = sql.airlock(access, build_script_call(f"{FIX_SQL}; {FIX_SQL}; DROP TABLE orders", expected_rows=4))
     assert preview is not None
     assert "2 × UPDATE, 1 × DROP" in preview.loses
-    assert "than 4 takes everything back" in preview.loses
-    assert preview.safety_copy == "None. The plan says why: It only opens orders again."
+    assert "rolled back unless it changes exactly 4 rows" in preview.loses
+    assert preview.safety_copy == "None. Reason: It only reopens orders."
     assert sql.airlock(access, COPY_CALL) is None
 
 
@@ -462,14 +464,14 @@ FORBIDDEN_SCRIPTS = {
     "CREATE INDEX CONCURRENTLY i ON orders (id)": "inside a transaction",
     "VACUUM": "inside a transaction",
     "DROP DATABASE app": "inside a transaction",
-    "COPY orders FROM PROGRAM 'id'": "COPY reads or writes files",
-    "SET statement_timeout = 0": "would outlive the script",
-    "SET LOCAL lock_timeout = 0": "Time limits are parameters",
-    "\\! id": "commands of psql",
-    "SELECT 'open": "does not close it",
-    "SELECT $a$ x": "does not close it",
+    "COPY orders FROM PROGRAM 'id'": "COPY is not allowed",
+    "SET statement_timeout = 0": "affects the whole session",
+    "SET LOCAL lock_timeout = 0": "Set timeouts in the action's parameters",
+    "\\! id": "psql meta-commands",
+    "SELECT 'open": "has an unclosed",
+    "SELECT $a$ x": "has an unclosed",
     "SELECT 1 /* x": "comment",
-    "-- nothing": "no statement",
+    "-- nothing": "no statements",
     "DELETE FROM orders \x00 WHERE id = 1": "NUL",
 }
 
@@ -503,7 +505,7 @@ def test_statement_splitting_matches_postgres(
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
-def test_a_procedure_that_commits_is_stopped_by_the_server(
+def test_procedure_that_commits_is_rejected_by_server(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
     orders_db.execute("CREATE PROCEDURE sly() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'")
@@ -552,14 +554,14 @@ def test_query_check_compares_value_and_cannot_write(
 
 def test_preflight_reports_user_permissions_and_tls(sql: Provider, access: ConnectionConfig, orders_db: Any) -> None:
     findings = {finding.code: finding for finding in sql.check(access)}
-    assert findings["sign-in"].message.startswith(f"Signed in to {DATABASE_NAME} on 127.0.0.1:")
+    assert findings["sign-in"].message.startswith(f"Connected to {DATABASE_NAME} on 127.0.0.1:")
     assert findings["rights"].level == "ok"
     assert findings["tls"].level == "warning"
-    assert findings["sign-in"].message.endswith(f"as {get_user()}; Postgres {get_server_version(orders_db)}.")
+    assert findings["sign-in"].message.endswith(f"as {get_user()} (Postgres {get_server_version(orders_db)}).")
 
 
-def get_server_version(rows: Any) -> str:
-    row = rows.execute("SHOW server_version").fetchone()
+def get_server_version(connection: Any) -> str:
+    row = connection.execute("SHOW server_version").fetchone()
     return str(row[0])
 
 
@@ -589,7 +591,7 @@ def test_nothing_is_sent_while_scripts_are_disabled(
 ) -> None:
     monkeypatch.setenv("SQL_SCRIPTS", env_value)
     for call in (build_script_call(FIX_SQL), build_verified_script_call(FIX_SQL), COPY_CALL):
-        assert "switched off" in sql.problems(call)[0]
+        assert "SQL scripts are disabled" in sql.problems(call)[0]
         assert sql.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     (finding,) = sql.check(access)
     assert (finding.level, "SQL_SCRIPTS=on" in finding.message) == ("error", True)
@@ -597,7 +599,7 @@ def test_nothing_is_sent_while_scripts_are_disabled(
     assert relay.connections == 0
 
 
-def test_a_private_address_is_refused_when_it_is_saved_and_when_it_is_used(
+def test_private_address_is_rejected_on_save_and_on_use(
     sql: Provider,
     access: ConnectionConfig,
     attempt_context: AttemptContext,
@@ -681,7 +683,7 @@ def test_url_without_database_is_not_contacted(
 
 
 @pytest.mark.django_db
-def test_a_connection_can_be_saved(access: ConnectionConfig) -> None:
+def test_connection_can_be_saved(access: ConnectionConfig) -> None:
     connection = lifecycle.connect(
         OrganisationFactory(),
         by=SYSTEM,
@@ -764,13 +766,19 @@ def test_cancelled_script_is_aborted_and_rolled_back(
             self.last_message = line
 
         def get_stop_reason(self) -> str:
-            return "Its rollback was cancelled." if self.last_message.startswith("Statement 2 of 2") else ""
+            return "The rollback was cancelled." if self.last_message.startswith("Statement 2 of 2") else ""
 
-    course, started_at = CancellingProgress(), time.monotonic()
+    progress, started_at = CancellingProgress(), time.monotonic()
     call = build_script_call(f"{FIX_SQL}; SELECT pg_sleep(50)", statement_seconds=60)
-    outcome = sql.apply(access, call, AttemptContext("idem-1", "attempt-1", "m", "why", 60.0, progress=course))
+    outcome = sql.apply(
+        access,
+        call,
+        AttemptContext("idem-1", "attempt-1", "marker", "reason", deadline_seconds=60.0, progress=progress),
+    )
     assert outcome.kind is OutcomeKind.NOT_SENT
-    assert outcome.message.startswith("The script was ended. Its rollback was cancelled. The whole transaction")
+    assert outcome.message.startswith(
+        "The script was stopped. The rollback was cancelled. The transaction was rolled back."
+    )
     assert time.monotonic() - started_at < 10
     assert count_lost_orders(orders_db) == 2
 
@@ -789,7 +797,6 @@ def test_session_settings_do_not_leak_past_transaction(orders_db: psycopg.Connec
 
 def test_call_deadline_derives_from_script_timeouts(sql: Provider, access: ConnectionConfig) -> None:
     assert sql.call_seconds(access, build_script_call(FIX_SQL)) == 0
-    assert (
-        sql.call_seconds(access, build_script_call(f"{FIX_SQL}; {FIX_SQL}", statement_seconds=600, lock_seconds=10))
-        == 1220
-    )
+    assert sql.call_seconds(
+        access, build_script_call(f"{FIX_SQL}; {FIX_SQL}", statement_seconds=600, lock_seconds=10)
+    ) == 2 * (600 + 10)

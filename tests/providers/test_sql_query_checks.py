@@ -104,7 +104,7 @@ def test_volatile_functions_are_rejected_at_run_time(sql: Provider, access: Conn
     for check in ({"query": "SELECT sly()"}, {"query": "SELECT pg_backup_start('x')"}):
         check_result = sql.examine(access, ActionCall("query", check))
         assert check_result.holds is None
-        assert "does more than read" in check_result.message or "may do more than read" in check_result.message
+        assert "not read-only" in check_result.message or "may have side effects" in check_result.message
     count_result = sql.examine(access, ActionCall("counts", {"queries": {"orders": "SELECT sly()"}}))
     assert count_result.holds is None
 
@@ -169,14 +169,14 @@ def test_manual_query_must_be_published_and_is_audited(connection_and_engineer: 
     connection, oli = connection_and_engineer
     draft = playbooks.create_draft(connection.organisation, by=SYSTEM, content=PLAYBOOK)
     for query in (COUNT_QUERY, "SELECT string_agg(note, ',') FROM orders"):
-        with pytest.raises(ApplicationError, match="No published playbook asks this"):
+        with pytest.raises(ApplicationError, match="not in a published playbook"):
             run_check(connection, by=oli, check="query", parameters={"query": query})
     playbooks.publish(draft, by=SYSTEM, comment="For the test")
     assert run_check(connection, by=oli, check="query", parameters={"query": COUNT_QUERY}).holds
     assert run_check(connection, by=oli, check="counts", parameters={"tables": ["orders"]}).counts == {"orders": 5}
     events = Event.objects.filter(kind="connection.asked").order_by("seq")
     assert [COUNT_QUERY in events[0].text, "orders" in events[1].text, events.count()] == [True, True, 2]
-    assert all(event.text.startswith("Oli asked") for event in events)
+    assert all(event.text.startswith("Oli ran a check") for event in events)
 
     founder = PersonFactory(organisation=connection.organisation, roles=["founder"])  # no manual queries
     call = ActionCall("query", {"query": COUNT_QUERY})

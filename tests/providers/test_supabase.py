@@ -24,6 +24,7 @@ from tests.providers.raw import respond_by_route, respond_in_sequence, respond_w
 
 RESTORE_POINT_COPY = {"restore_point": "before-release"}
 MANUAL_COPY = {"copy_made_by_hand": True}
+# 4006 is one of the seeded daily backups (4001 to 4007).
 RESTORE_BACKUP = ActionCall("restore_backup", {"backup": 4006, **RESTORE_POINT_COPY})
 CREATE_POINT = ActionCall("create_restore_point", {"name": "before-inc-1"})
 RESTORES = ("restore_to_time", "restore_backup", "restore_to_point")
@@ -67,8 +68,8 @@ def test_restore_completes_when_project_is_back_up(
     assert supabase.observe(access, call, attempt_context).in_progress
     verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
-    assert "must not be interrupted" in verification.message
-    simulators.advance(700)
+    assert "Do not interrupt the restore" in verification.message
+    simulators.advance(700)  # a simulated restore takes 600 seconds
     verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
     assert [mark for mark, _ in verification.readings] == ["done"] * 3
@@ -93,7 +94,7 @@ def test_accepted_restore_is_pending_until_it_has_run(
     assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is OutcomeKind.SUCCEEDED
     verification = supabase.verify(access, RESTORE_BACKUP, attempt_context)
     assert verification.proof is VerificationStatus.NOT_YET
-    assert "has not begun" in verification.message
+    assert "has not started it" in verification.message
     simulators.advance(61)
     assert "restoring" in supabase.verify(access, RESTORE_BACKUP, attempt_context).message
     simulators.advance(700)
@@ -168,7 +169,7 @@ def test_restore_during_another_restore_needs_operator(
         ("ACTIVE_UNHEALTHY", OutcomeKind.SUCCEEDED),
     ],
 )
-def test_a_restore_begins_only_on_a_project_that_is_up(
+def test_restore_starts_only_on_active_project(
     status: str,
     kind: OutcomeKind,
     supabase: Provider,
@@ -217,14 +218,14 @@ def test_restore_points_are_scoped_to_their_run(
     simulators.advance(10)
     assert supabase.observe(access, CREATE_POINT, first_run).seen is ObservedState.DESIRED
     assert supabase.observe(access, CREATE_POINT, second_run).seen is ObservedState.OTHER
-    assert "is not there" in supabase.apply(access, restore, second_run).message
+    assert "not found" in supabase.apply(access, restore, second_run).message
     assert supabase.apply(access, CREATE_POINT, second_run).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
     assert {"before-inc-1-3fa9c1", "before-inc-1-77b0aa"} <= set(get_project_state(simulators)["restore_points"])
     assert supabase.apply(access, restore, second_run).kind is OutcomeKind.SUCCEEDED
 
 
-def test_two_steps_of_a_run_do_not_share_a_restore_point(
+def test_steps_of_one_run_cannot_share_a_restore_point(
     supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -295,20 +296,20 @@ def test_preview_shows_window_data_loss_and_safety_copy(supabase: Provider, acce
     assert preview is not None
     assert preview.lost_from == target_time
     assert preview.lost_until is not None
-    assert "2 h" in preview.loses
-    assert "Supabase can go back to any moment from" in preview.loses
-    assert "an earlier step of this run must make it" in preview.safety_copy
+    assert "(2h so far)" in preview.loses
+    assert "Restore window:" in preview.loses
+    assert "an earlier step in this run must create" in preview.safety_copy
     assert preview.refusals == ()
     backup_preview = supabase.airlock(
         access, ActionCall("restore_backup", {"backup": 4006, "restore_point": "before-inc-1"})
     )
     assert backup_preview is not None
-    assert "an earlier step of this run must make it" in backup_preview.safety_copy
+    assert "an earlier step in this run must create" in backup_preview.safety_copy
     assert backup_preview.lost_from is not None
 
 
 @pytest.mark.parametrize("span", [{"days": 8}, {"seconds": 30}, {"hours": -1}], ids=str)
-def test_a_time_outside_of_the_window_is_refused_before_it_is_sent(
+def test_time_outside_restore_window_is_rejected_before_sending(
     span: dict[str, float],
     supabase: Provider,
     access: ConnectionConfig,
@@ -323,7 +324,7 @@ def test_a_time_outside_of_the_window_is_refused_before_it_is_sent(
     assert simulators.journal("supabase") == []
 
 
-def test_without_the_add_on_only_daily_backups_are_restored(
+def test_without_pitr_add_on_only_daily_backups_can_be_restored(
     supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("supabase", pitr=False)
@@ -336,7 +337,7 @@ def test_without_the_add_on_only_daily_backups_are_restored(
 
 
 @pytest.mark.parametrize("number", [1, 4099, 4006.5])
-def test_a_backup_that_is_not_listed_is_refused(
+def test_unlisted_backup_is_rejected(
     number: float, supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     outcome = supabase.apply(
@@ -459,7 +460,7 @@ def test_restore_works_with_only_required_response_fields(
     config, call = replace(access, base_url=server.url), build_pitr_call()
     outcome = supabase.apply(config, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
-    assert "RESTORING" in outcome.message, "it looked until the restore began"
+    assert "RESTORING" in outcome.message, "apply polls until the restore starts"
     (restore_request,) = [request for request in server.requests if request.method == "POST"]
     target_time = int(datetime.fromisoformat(call.parameters["time"]).timestamp())
     assert restore_request.json() == {"recovery_time_target_unix": target_time}

@@ -28,8 +28,10 @@ def test_signature_covers_timestamp_and_body(slug: str) -> None:
         return hook.accepts({hook.header: signature}, body, secret, now)
 
     assert is_accepted(SIGNATURE)
-    assert is_accepted(SIGNATURE.replace(",v1=", f",v1={'0' * 64},v1=")), "two of them while a secret is changed"
-    assert not is_accepted(SIGNATURE, now=SIGNED_AT + 301)
+    assert is_accepted(SIGNATURE.replace(",v1=", f",v1={'0' * 64},v1=")), (
+        "two signatures are sent during secret rotation"
+    )
+    assert not is_accepted(SIGNATURE, now=SIGNED_AT + 301)  # the tolerance is five minutes
     assert not is_accepted(SIGNATURE, BODY + b" ")
     assert not is_accepted(SIGNATURE, secret="")
     assert not is_accepted(SIGNATURE.replace(str(SIGNED_AT), str(SIGNED_AT + 1)))

@@ -56,7 +56,7 @@ def test_delete_prefix_removes_only_matching_keys(
     assert list_keys(simulators) == [key for key in before if not key.startswith("share:")]
     assert len(simulators.journal("upstash")) == 3, "1284 keys are three chunks of at most 500"
     assert upstash.apply(access, DELETE_SHARE_KEYS, attempt_context).kind is OutcomeKind.SUCCEEDED
-    assert len(simulators.journal("upstash")) == 3, "nothing to delete is nothing to send"
+    assert len(simulators.journal("upstash")) == 3, "no request is sent when there is nothing to delete"
 
 
 def test_read_after_write_sends_sync_token(upstash: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
@@ -82,7 +82,7 @@ def test_refilled_cache_passes_verification(
     simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
     verification = upstash.verify(access, DELETE_SHARE_KEYS, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
-    assert "7 were written again" in verification.message
+    assert "7 new keys have been written since" in verification.message
 
 
 def test_stop_between_chunks_reports_progress_and_resumes(
@@ -95,7 +95,8 @@ def test_stop_between_chunks_reports_progress_and_resumes(
     permits = iter([True, False])
     outcome = upstash.apply(access, DELETE_SHARE_KEYS, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.RETRY_LATER
-    assert outcome.message.startswith("500 keys")
+    assert outcome.message.startswith("Deletion stopped after 500 keys")
+    # 784 of the 1,284 seeded keys remain after the first chunk.
     assert len([key for key in list_keys(simulators) if key.startswith("share:")]) == 784
     assert upstash.apply(access, DELETE_SHARE_KEYS, second_attempt).evidence["deleted"] == 784
 
@@ -140,7 +141,7 @@ def test_read_only_token_is_detected(
     assert {finding.code for finding in upstash.check(access) if finding.level == "error"} == {"rights"}
     outcome = upstash.apply(access, DELETE_SHARE_KEYS, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "No key was deleted" in outcome.message
+    assert "No keys were deleted" in outcome.message
 
 
 class FakeRedis:
@@ -219,6 +220,7 @@ def test_commands_post_to_base_url_with_bearer_token(
 
 # --- counting --------------------------------------------------------------------------------------------------------
 
+# The seed has 1,284 keys with the prefix "share:".
 COUNT_CASES = [
     ({"prefix": "share:", "at_least": 1284}, True),
     ({"prefix": "share:", "at_most": 1283}, False),
@@ -245,7 +247,7 @@ def test_timed_out_count_is_only_a_lower_bound(
 ) -> None:
     def scan_then_time_out(*_: Any) -> Any:
         yield ["share:1", "share:2"]
-        raise ScanTimeoutError("The time is over.")
+        raise ScanTimeoutError("Timed out.")
 
     monkeypatch.setattr(key_counts, "scan_keys", scan_then_time_out)
     parameters = {"prefix": "share:"}
@@ -261,7 +263,7 @@ def test_exhausted_plan_limit_needs_operator(
     simulators.update_settings("upstash", exhausted=True)
     outcome = upstash.apply(access, ActionCall("flush", {}), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
-    assert "The plan's limit is used up" in outcome.message
+    assert "Increase your plan's limit" in outcome.message
     assert simulators.effects("upstash") == []
 
 
@@ -311,13 +313,15 @@ def test_flush_requires_completed_backup_when_backups_are_available(
     flush = ActionCall("flush", {})
     preview = upstash.airlock(managed_access, flush)
     assert preview is not None
-    assert "there is none yet" in preview.safety_copy
+    assert "no backups yet" in preview.safety_copy
     outcome = upstash.apply(managed_access, flush, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "let “backup” make one first" in outcome.message
+    assert "Run “backup” first" in outcome.message
     assert simulators.journal("upstash") == []
     upstash.apply(managed_access, BACKUP, attempt_context)
-    assert upstash.apply(managed_access, flush, attempt_context).kind is OutcomeKind.REJECTED, "it is not completed yet"
+    assert upstash.apply(managed_access, flush, attempt_context).kind is OutcomeKind.REJECTED, (
+        "the backup is not complete yet"
+    )
     simulators.advance(30)
     assert upstash.apply(managed_access, flush, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert list_keys(simulators) == []
@@ -342,7 +346,7 @@ def test_preflight_reports_plan_and_backups(
     upstash: Provider, managed_access: ConnectionConfig, connect: Connect
 ) -> None:
     findings = {finding.code: finding for finding in upstash.check(managed_access)}
-    assert (findings["backups"].level, "plan payg" in findings["backups"].message) == ("ok", True)
+    assert (findings["backups"].level, "payg plan" in findings["backups"].message) == ("ok", True)
     bad_credentials = connect(
         "upstash", credentials={"management_email": "a@b.example", "management_key": "not-the-key"}
     )
