@@ -25,7 +25,9 @@ def assert_consistent(world: World, rollback: dict[str, Any]) -> list[dict[str, 
     for step in rollback["steps"]:
         _assert_attempts_in_timeline(step, timeline)
     for entry in writes:
-        assert any(_attempt_covers(attempt, entry) for attempt in sent_attempts), f"No attempt tells of {entry}"
+        assert any(_attempt_covers(attempt, entry) for attempt in sent_attempts), (
+            f"No attempt matches the request {entry}"
+        )
     _assert_timings(rollback, writes)
     return timeline
 

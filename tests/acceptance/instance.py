@@ -33,12 +33,12 @@ ENGINE_TIMINGS = {"ENGINE_LEASE_SECONDS": "8", "ENGINE_HEARTBEAT_SECONDS": "1", 
 BATCH_COMMANDS_SCRIPT = """
 import io, json, shlex, sys
 from django.core.management import call_command
-said = []
+outputs = []
 for line in sys.stdin:
     stdout = io.StringIO()
     call_command(*shlex.split(line), stdout=stdout)
-    said.append(stdout.getvalue())
-print(json.dumps(said))
+    outputs.append(stdout.getvalue())
+print(json.dumps(outputs))
 """
 
 
@@ -92,7 +92,9 @@ class PortalInstance:
                 if send_request(f"{self.url}/readyz", timeout=5).status == 200:
                     return time.monotonic() - started_at
             time.sleep(0.1)
-        raise AssertionError(f"It did not get ready:\n{self.output_file.read_text()}\n{self.read_log('web')}")
+        raise AssertionError(
+            f"The instance did not become ready:\n{self.output_file.read_text()}\n{self.read_log('web')}"
+        )
 
     def stop(self) -> None:
         """Stop the instance with SIGINT, as Ctrl-C does."""

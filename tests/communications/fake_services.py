@@ -42,7 +42,7 @@ class MailServer(socketserver.ThreadingTCPServer):
 
 class _SmtpHandler(socketserver.StreamRequestHandler):
     server: MailServer
-    hidden = False
+    tls_started = False
 
     def handle(self) -> None:
         self._send_line("220 here")
@@ -50,7 +50,7 @@ class _SmtpHandler(socketserver.StreamRequestHandler):
             verb = line[:4].upper()
             canned_reply = next((reply for text, reply in self.server.answers.items() if text in line), "")
             if verb == b"DATA" and not canned_reply:
-                self._send_line("354 go on")
+                self._send_line("354 end data with a single dot")
                 lines = [data_line.removeprefix(b".") for data_line in iter(self.rfile.readline, b".\r\n")]
                 mail = message_from_bytes(b"".join(lines), policy=policy.default)
                 self.server.mails.append(mail)  # type: ignore[arg-type]
@@ -62,7 +62,7 @@ class _SmtpHandler(socketserver.StreamRequestHandler):
 
     def _build_reply(self, verb: bytes, line: bytes) -> str:
         if verb == b"EHLO":
-            extensions = "AUTH PLAIN" if self.hidden else "STARTTLS" if self.server.certificate else "8BITMIME"
+            extensions = "AUTH PLAIN" if self.tls_started else "STARTTLS" if self.server.certificate else "8BITMIME"
             return f"250-here\r\n250 {extensions}"
         if verb == b"AUTH":
             _, user, password = b64decode(line.split()[2]).decode().split("\0")
@@ -73,7 +73,7 @@ class _SmtpHandler(socketserver.StreamRequestHandler):
         assert self.server.certificate is not None
         self.connection = self.server.certificate.wrap_socket(self.connection, server_side=True)
         self.rfile, self.wfile = self.connection.makefile("rb"), self.connection.makefile("wb", buffering=0)
-        self.hidden = True
+        self.tls_started = True
 
     def _send_line(self, text: str) -> None:
         self.wfile.write(f"{text}\r\n".encode())
@@ -100,6 +100,7 @@ class Browser:
 
     def decrypt(self, body: bytes) -> dict[str, Any]:
         """Decrypt a notification (RFC 8291)."""
+        # Header: 16-byte salt, 4-byte record size, 1-byte key length, then the sender's public key.
         salt, sender_key, ciphertext = body[:16], body[21 : 21 + body[20]], body[21 + body[20] :]
         shared_secret = self.key.exchange(
             ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), sender_key)

@@ -46,9 +46,11 @@ def test_thread_root_tracks_incident_status(slack, incident, ian, environment):
     )
     deliver()
     root_message, request_message = slack.list_messages()
+    # "P1" is the factory's default severity.
     assert "P1: Investigating" in json.dumps(root_message["blocks"])
     assert (request_message["thread_ts"], request_message["broadcast"]) == (root_message["ts"], True)
     assert list_button_actions(request_message) == []
+    # Status changes edit the root message instead of posting new ones.
     lifecycle.take_command(incident, by=ian)
     lifecycle.identify(incident, by=ian)
     deliver()
@@ -56,9 +58,9 @@ def test_thread_root_tracks_incident_status(slack, incident, ian, environment):
     assert "P1: Identified" in blocks_json
     assert "Ian Commander" in blocks_json
     assert len(slack.list_messages()) == 2
-    edits = len(slack.simulators.journal("slack"))
+    request_count = len(slack.simulators.journal("slack"))
     refresh_live_messages()
-    assert len(slack.simulators.journal("slack")) == edits, "what is true is not said again"
+    assert len(slack.simulators.journal("slack")) == request_count, "unchanged messages must not be edited again"
 
 
 @pytest.mark.django_db(transaction=True)
@@ -79,13 +81,14 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
     deliver()
     questions.void(approval_request, by=ian, reason="not needed")
     post_update(incident, by=ian, audience="internal", text="We know more")
+    # Slack recovers.
     slack.simulators.control("faults", method="DELETE")
     Notification.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
     deliver()
     root_message, *replies = slack.list_messages()
     assert "Investigating" in json.dumps(root_message)
     assert [message["thread_ts"] for message in replies] == [root_message["ts"]] * len(replies)
-    assert "Withdrawn" in json.dumps(replies[0]["blocks"]), "nobody is asked for what is over"
+    assert "Withdrawn" in json.dumps(replies[0]["blocks"]), "a withdrawn request must not be posted as pending"
     assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
 
 
@@ -96,8 +99,9 @@ def test_rate_limited_edit_is_retried_later(slack, incident, ian):
     LiveMessage.objects.update(next_check_at="2020-01-01T00:00Z")
     slack.simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
     assert live_messages.refresh_due() == 0
-    live_notice = LiveMessage.objects.get()
-    assert (live_notice.next_check_at - live_notice.notification.delivered_at).total_seconds() > 100
+    live_message = LiveMessage.objects.get()
+    # The next attempt honours Retry-After (120 seconds).
+    assert (live_message.next_check_at - live_message.notification.delivered_at).total_seconds() > 100
     refresh_live_messages()
     assert "Identified" in json.dumps(slack.list_messages()[0])
 
@@ -113,12 +117,12 @@ def test_partner_thread_contains_only_public_content(slack, incident, ian, envir
     create_route(environment.organisation, by=amy, name="Partners", audience="public", connection=other_connection)
     lifecycle.take_command(incident, by=ian)
     post_update(incident, by=ian, audience="internal", text=CANARY)
-    post_update(incident, by=ian, audience="public", text=f"We look into it {CANARY.partition(' ')[2]}")
+    post_update(incident, by=ian, audience="public", text=f"Some pages fail to load {CANARY.partition(' ')[2]}")
     dispatcher.sweep()
     deliver()
-    root_message, first = slack.list_messages("portal-release")
-    thread_json = json.dumps([root_message, first])
-    assert "We are looking into it" in thread_json
+    root_message, reply = slack.list_messages("portal-release")
+    thread_json = json.dumps([root_message, reply])
+    assert "We are investigating this issue" in thread_json
     assert not {word for word in ("canary", "Ian Commander", "P1", "INC-", "<!channel>") if word in thread_json}
 
 
@@ -128,15 +132,18 @@ def test_channel_mentions_follow_admin_settings(slack, environment, ian, browser
     amy = PersonFactory(organisation=organisation, roles=["admin"])
     IncidentFactory(environment=environment, severity="P0", title="First")
     deliver()
+    # Only administrators can set the policy, and only with valid severities.
     with pytest.raises(ForbiddenError):
         set_mention_policy(organisation, by=ian, everybody=["P0"], present=[])
-    with pytest.raises(InvalidInputError, match="The severity is one of P0"):
+    with pytest.raises(InvalidInputError, match="Severity must be P0"):
         set_mention_policy(organisation, by=amy, everybody=["P9"], present=[])
+    # @channel for P0, @here for P1. Neither the earlier P0 nor a new P2 mentions anyone.
     path = reverse("communications:create_loudness")
     assert browser_for(amy).post(path, {"everybody": ["P0"], "present": ["P1"]}).status_code == 302
     second = IncidentFactory(environment=environment, severity="P2", title="Second")
     deliver()
     assert not any("<!" in message["text"] for message in slack.list_messages())
+    # Raising the severity does.
     lifecycle.change_severity(second, severity="P1", by=ian)
     lifecycle.change_severity(second, severity="P0", by=ian)
     deliver()
@@ -166,17 +173,19 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
     )
     dispatcher.sweep()
     deliver()
-    assert f"<@{linked_account.account}>" in slack.find_message("Waiting for approval")["text"]
+    assert f"<@{linked_account.account}>" in slack.find_message("Pending approval")["text"]
+    # A reminder goes to Mia as a direct message.
     remind(approval_request, by=ian)
     dispatcher.sweep()
     deliver()
-    assert "Reminder, vote by" in slack.find_message("Reminder from", "Mia Castellano")["text"]
+    assert "Reminder: approval needed by" in slack.find_message("Sent by", "Mia Castellano")["text"]
+    # An escalation goes to both Mia and the channel.
     EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()
     event = dispatcher.Event.objects.get(kind="question.rung_reached")
     dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
     deliver()
-    assert "Call " in slack.find_message("No decision", "Mia Castellano")["text"]
+    assert "Escalated to " in slack.find_message("No decision", "Mia Castellano")["text"]
     assert f"<@{linked_account.account}>" in slack.find_message("No decision")["text"]
 
 
@@ -185,11 +194,12 @@ def test_internal_update_mentions_named_roles(slack, chat, incident, ian, mia, l
     with pytest.raises(InvalidInputError, match="not the id of a group"):
         set_groups(chat, by=amy, groups={"incident-commander": "everybody"})
     set_groups(chat, by=amy, groups={"incident-commander": "S0614TZR7"})
-    text = "Look, @founder and @incident-commander, but not me@founder.example"
+    text = "Heads up, @founder and @incident-commander, but not me@founder.example"
     post_update(incident, by=ian, audience="internal", text=text, channel="#incidents")
     dispatcher.sweep()
     deliver()
-    mentions = slack.find_message("Look, ")["text"].partition("\n")[0]
+    mentions = slack.find_message("Heads up, ")["text"].partition("\n")[0]
+    # The commander role is mapped to a Slack group. The founder role is not, so Mia's own account is mentioned.
     assert mentions == f"<!subteam^S0614TZR7> <@{linked_account.account}>"
 
 
@@ -198,13 +208,14 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
         organisation=environment.organisation, simulators=provider_simulators, provider="slack", name="API"
     )
     api = create_production_environment(environment.organisation, slug="api", connections={"chat": other_connection})
-    trial = create_production_environment(environment.organisation, slug="trial")
+    chatless = create_production_environment(environment.organisation, slug="trial")
 
     def get_deliveries(**scope):
+        """Request approval, remind and escalate. Return (connection name, reason) for each notification."""
         approval_request = questions.request_approval(
             organisation=environment.organisation,
             kind="test",
-            title="Go on",
+            title="Continue",
             url="/r/",
             subject=environment,
             requester=ian,
@@ -227,11 +238,11 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
     reasons = ["asked", "asked-again", "event"]
     assert get_deliveries(environment=api) == [("API", reason) for reason in reasons]
     assert get_deliveries() == [(name, reason) for reason in reasons for name in ("Slack", "API")], (
-        "it is about all of them"
+        "a request without an environment goes to every chat"
     )
-    assert get_deliveries(environment=trial) == [], "nobody talks about it anywhere"
+    assert get_deliveries(environment=chatless) == [], "with several chats, an environment without one uses none"
     assert destinations == [["API #incidents"], ["Slack #incidents", "API #incidents"], []]
     EnvironmentConnection.objects.filter(connection=other_connection).delete()
-    assert get_deliveries(environment=trial) == [("Slack", reason) for reason in reasons], (
-        "there is only one place to talk"
+    assert get_deliveries(environment=chatless) == [("Slack", reason) for reason in reasons], (
+        "the organisation's only chat is the fallback"
     )

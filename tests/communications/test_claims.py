@@ -9,28 +9,28 @@ import pytest
 from apps.communications.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions
 
 NOW = datetime(2026, 3, 1, 3, 0, tzinfo=UTC)
-LOST = IncidentFacts(NOW, losses=["Orders since 02:40 are gone."])
+DATA_LOST = IncidentFacts(NOW, losses=["Orders since 02:40 are gone."])
 FAILING = IncidentFacts(NOW, error_rate_text="One in three requests fails")
-SLOW = IncidentFacts(NOW, healthy_at=NOW + timedelta(minutes=25))
+HEALTHY_IN_25_MINUTES = IncidentFacts(NOW, healthy_at=NOW + timedelta(minutes=25))
 
 
 @pytest.mark.parametrize(
     ("text", "facts", "is_consistent"),
     [
-        ("We are sorry. No data was lost.", LOST, False),
-        ("All your data is safe.", LOST, False),
-        ("There was no data loss", LOST, False),
+        ("We are sorry. No data was lost.", DATA_LOST, False),
+        ("All your data is safe.", DATA_LOST, False),
+        ("There was no data loss", DATA_LOST, False),
         ("No data was lost.", IncidentFacts(NOW), True),
-        ("Some data was lost.", LOST, True),
+        ("Some data was lost.", DATA_LOST, True),
         ("The issue is resolved.", FAILING, False),
         ("The portal works again", FAILING, False),
         ("The issue has been fixed.", IncidentFacts(NOW, is_rolling_back=True), False),
         ("The issue has been fixed.", IncidentFacts(NOW), True),
         ("We are working on a fix.", FAILING, True),
-        ("We expect it to be back in 10 minutes.", SLOW, False),
-        ("ETA: 10 min", SLOW, False),
-        ("We expect it to be back in 30 minutes.", SLOW, True),
-        ("Next update in 10 minutes.", SLOW, True),
+        ("We expect it to be back in 10 minutes.", HEALTHY_IN_25_MINUTES, False),
+        ("ETA: 10 min", HEALTHY_IN_25_MINUTES, False),
+        ("We expect it to be back in 30 minutes.", HEALTHY_IN_25_MINUTES, True),
+        ("Next update in 10 minutes.", HEALTHY_IN_25_MINUTES, True),
     ],
 )
 def test_claim_contradicting_facts_is_detected(text, facts, is_consistent):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from apps.approvals.models import ApprovalRequest, Rule
@@ -39,7 +41,7 @@ def test_correcting_approved_update_requires_approval(incident, ian):
     other_commander = PersonFactory(organisation=incident.organisation, name="Sam", roles=["incident-commander"])
     Rule.objects.create(
         organisation=incident.organisation,
-        name="Two read it first",
+        name="Review external messages",
         kinds=["message.external"],
         required_approvers={"all_of": ["client-success-lead"]},
     )
@@ -62,6 +64,7 @@ def test_correction_reaches_original_destinations(incident, ian, slack, provider
     update = post_update(incident, by=ian, audience="internal", text=ORIGINAL_TEXT)
     deliver()
     assert ORIGINAL_TEXT in str(slack.list_messages())
+    # The PagerDuty incident appears shortly after its alert.
     provider_simulators.advance(60)
     correct_update(update, by=ian, text=CORRECTED_TEXT)
     correct_incident(incident, by=ian, title="Invoices are empty")
@@ -69,4 +72,4 @@ def test_correction_reaches_original_destinations(incident, ian, slack, provider
     live_messages.refresh_due()
     assert (ORIGINAL_TEXT in str(slack.list_messages()), CORRECTED_TEXT in str(slack.list_messages())) == (False, True)
     notes = [entry for entry in provider_simulators.journal("pagerduty") if entry["path"].endswith("/notes")]
-    assert "corrected the title: Invoices are empty" in str(notes)
+    assert re.search(r"changed the title to \S+Invoices are empty", str(notes))

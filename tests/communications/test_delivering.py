@@ -29,8 +29,8 @@ def notice(incident):
     return Notification.objects.get(reason="test")
 
 
-def list_posts(outside, text="Hello"):
-    posts = [entry for entry in outside.journal("slack") if "chat.postMessage" in entry["path"]]
+def list_posts(simulators, text="Hello"):
+    posts = [entry for entry in simulators.journal("slack") if "chat.postMessage" in entry["path"]]
     return [entry for entry in posts if text in str(entry)]
 
 
@@ -42,7 +42,7 @@ def retry_now(notice):
     return delivered
 
 
-def test_a_message_is_delivered_once_and_recorded(notice, provider_simulators):
+def test_notification_is_delivered_once_and_logged(notice, provider_simulators):
     assert delivery.deliver_due() == 1
     assert delivery.deliver_due() == 0
     notice.refresh_from_db()
@@ -53,11 +53,12 @@ def test_a_message_is_delivered_once_and_recorded(notice, provider_simulators):
 
 
 def test_notices_are_deduplicated_by_reason(notice, incident):
-    assert enqueue(notice.connection, "Other words", reason="test", incident=incident) == 0
+    assert enqueue(notice.connection, "Different text", reason="test", incident=incident) == 0
     assert Notification.objects.filter(reason="test").count() == 1
 
 
 def test_lost_response_does_not_cause_duplicate_post(notice, provider_simulators):
+    # Slack stores the message, but the connection is reset before the response arrives.
     provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
     notice.refresh_from_db()
@@ -71,6 +72,7 @@ def test_lost_response_does_not_cause_duplicate_post(notice, provider_simulators
 def test_no_repost_while_lookup_fails(notice, provider_simulators):
     provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
+    # The lookup that would find the first post fails once, including its retries.
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=MAX_READ_ATTEMPTS)
     assert retry_now(notice) == 0
     assert notice.state == "waiting"
@@ -85,7 +87,7 @@ def test_reposts_after_lookup_attempts_are_exhausted(notice, provider_simulators
         assert retry_now(notice) == 0
     assert retry_now(notice) == 1
     assert len(list_posts(provider_simulators)) == 2
-    assert "perhaps a second time" in Event.objects.get(kind="notice.sent_blindly").text
+    assert "possible duplicate" in Event.objects.get(kind="notice.sent_blindly").text
 
 
 def test_retries_back_off(notice, provider_simulators):
@@ -107,12 +109,13 @@ def test_retry_after_is_respected(notice, provider_simulators):
 
 
 def test_permanent_error_abandons_notice_and_records_event(notice, provider_simulators):
+    # The bot leaves the channel, so no retry can succeed.
     provider_simulators.run_action("slack", "leave", organisation="motion-mavericks", channel="incidents")
     delivery.deliver_due()
     notice.refresh_from_db()
     assert notice.state == "given_up"
     event = Event.objects.get(kind="notice.given_up")
-    assert "could not be told" in event.text
+    assert "Could not notify" in event.text
 
 
 def test_notice_is_abandoned_after_max_attempts(notice, provider_simulators):
@@ -124,24 +127,26 @@ def test_notice_is_abandoned_after_max_attempts(notice, provider_simulators):
 
 def test_notice_is_reclaimed_after_lease_expires(notice, provider_simulators):
     claimed = delivery._claim_next()
-    assert delivery.deliver_due() == 0, "somebody else holds it"
+    assert delivery.deliver_due() == 0, "another worker holds the lease"
     assert retry_now(notice) == 1
-    assert delivery._save_outcome(claimed, delivery._send(claimed)) is False, "a late settle changes nothing"
+    assert delivery._save_outcome(claimed, delivery._send(claimed)) is False, (
+        "a stale claim must not overwrite the outcome"
+    )
     notice.refresh_from_db()
     assert (notice.state, notice.attempts) == ("delivered", 2)
-    assert len(list_posts(provider_simulators)) == 1, "who lost the claim sends nothing"
+    assert len(list_posts(provider_simulators)) == 1, "the worker that lost its lease must not send"
 
 
 @pytest.mark.django_db(transaction=True)
 def test_many_workers_deliver_each_message_once(notice, provider_simulators):
-    def tick(_):
+    def run_worker(_):
         try:
             return delivery.deliver_due()
         finally:
             connections.close_all()
 
     with ThreadPoolExecutor(6) as threads:
-        assert sum(threads.map(tick, range(6))) == 1
+        assert sum(threads.map(run_worker, range(6))) == 1
     assert len(list_posts(provider_simulators)) == 1
 
 
@@ -167,17 +172,17 @@ def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, pr
     create_approval_request(incident, ian)
     notice = Notification.objects.get(approval_request__isnull=False, person=None)
     headline, incident_line, approvers_line, *_ = notice.text.split("\n")
-    assert re.fullmatch(r"Approve or reject by .+: Roll back portal to v2\.30\.4", headline)
+    assert re.fullmatch(r"Approval needed by .+: Roll back portal to v2\.30\.4", headline)
     assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
     assert notice.text.endswith("https://portal.example/rollbacks/1/")
-    assert delivery.deliver_due() == 3, "the head of the thread, what stands in it, and a mail to the founder"
+    assert delivery.deliver_due() == 3, "the thread root, the request in the thread, and an email to the founder"
     assert len(list_posts(provider_simulators, "Founder must approve")) == 1
 
 
 def test_sweep_finds_request_whose_signal_was_lost(incident, ian):
     create_approval_request(incident, ian)  # inside the test's transaction no signal is sent
     assert not Notification.objects.exists()
-    assert dispatcher.sweep() == 2
+    assert dispatcher.sweep() == 2  # one chat message and one email
     assert dispatcher.sweep() == 0
     assert set(
         Notification.objects.filter(approval_request__isnull=False).values_list("delivery_channel", flat=True)

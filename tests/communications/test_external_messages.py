@@ -23,14 +23,14 @@ from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.db_triggers import triggers_disabled
 from tests.html import compact_html
 
-UPDATE_TEXT = "Share links fail since 14:07.\nWe put the last version back."
+UPDATE_TEXT = "Share links have been failing since 14:07.\nWe are rolling back the last release."
 
 
 @pytest.fixture
 def rule(incident: Incident) -> Rule:
     return Rule.objects.create(
         organisation=incident.organisation,
-        name="Customers read what two have read",
+        name="Review external messages",
         kinds=["message.external"],
         required_approvers={"all_of": ["client-success-lead"]},
         due_minutes=5,
@@ -68,7 +68,7 @@ def test_external_update_is_published_after_approval(incident, ian, cleo, rule, 
 
 
 def test_internal_update_needs_no_approval(incident, ian, rule) -> None:
-    assert isinstance(post_update(incident, by=ian, audience="internal", text="Look at it"), Update)
+    assert isinstance(post_update(incident, by=ian, audience="internal", text="Checking the logs"), Update)
 
 
 def test_update_is_published_immediately_without_rule(incident, ian) -> None:
@@ -117,7 +117,7 @@ def test_only_author_can_withdraw_pending_update(incident, ian, cleo, rule) -> N
     approval.withdraw(pending_update, by=ian)
     with pytest.raises(ApplicationError):
         cast_vote(approval_request, cleo)
-    with pytest.raises(ApplicationError, match="decided already"):
+    with pytest.raises(ApplicationError, match="approval request is closed"):
         approval.withdraw(pending_update, by=ian)
     assert not Update.objects.exists()
 
@@ -130,7 +130,7 @@ def test_double_submit_creates_one_approval_request(incident, ian, rule) -> None
 def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian, cleo, rule) -> None:
     approval_request = submit_update(incident, ian, next_update_minutes=15)
     lifecycle.resolve(incident, by=ian)
-    with pytest.raises(ApplicationError, match="Nothing was told"):
+    with pytest.raises(ApplicationError, match="The update was not posted"):
         cast_vote(approval_request, cleo)
     approval_request.refresh_from_db()
     assert approval_request.state == "open"
@@ -140,31 +140,31 @@ def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian,
 def test_approver_sees_exact_text(incident, ian, cleo, rule, browser_for) -> None:
     approval_request = submit_update(incident, ian, next_update_minutes=15)
     facts = {fact.label: fact.text for fact in questions.get_facts(approval_request)}
-    assert (facts["The exact words"], facts["For"]) == (UPDATE_TEXT, "Everybody")
+    assert (facts["Message"], facts["Audience"]) == (UPDATE_TEXT, "The public")
     text = browser_for(cleo).get(f"/approvals/{approval_request.pk}/").content.decode()
-    assert "We put the last version back." in text
+    assert "We are rolling back the last release." in text
 
 
 def test_update_form_shows_required_approvers(incident, ian, rule, browser_for) -> None:
     text = compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
-    assert "Before stakeholders read it: Client Success Lead must approve." in text
-    assert "Before everybody reads it: Client Success Lead must approve." in text
+    assert "Updates for stakeholders: Client Success Lead must approve." in text
+    assert "Updates for the public: Client Success Lead must approve." in text
     submit_update(incident, ian)
-    assert "1 message waiting for others" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
+    assert "1 update pending approval" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
     Rule.objects.update(active=False)
-    assert "on the status page at once" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
+    assert "on the status page immediately" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
 
 
 def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident, rule) -> None:
     response = api_client_for(ian).post(
         f"/incidents/{incident.pk}/updates", {"audience": "public", "text": UPDATE_TEXT}
     )
-    waiting = response.json()
-    assert (response.status_code, waiting["state"], waiting["text"]) == (202, "open", UPDATE_TEXT)
+    pending_update = response.json()
+    assert (response.status_code, pending_update["state"], pending_update["text"]) == (202, "open", UPDATE_TEXT)
     pending_updates = api_client_for(cleo).get(f"/incidents/{incident.pk}/waiting-updates").json()["items"]
-    assert [entry["approval"] for entry in pending_updates] == [waiting["approval"]]
-    assert api_client_for(cleo).post(f"/waiting-updates/{waiting['id']}/withdrawal").status_code == 403
-    assert api_client_for(ian).post(f"/waiting-updates/{waiting['id']}/withdrawal").json()["state"] == "void"
+    assert [entry["approval"] for entry in pending_updates] == [pending_update["approval"]]
+    assert api_client_for(cleo).post(f"/waiting-updates/{pending_update['id']}/withdrawal").status_code == 403
+    assert api_client_for(ian).post(f"/waiting-updates/{pending_update['id']}/withdrawal").json()["state"] == "void"
     assert not Update.objects.exists()
 
 
@@ -195,7 +195,7 @@ def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident,
     assert "Withdraw" in author_html
     pending_update = PendingUpdate.objects.get()
     approver_html = browser_for(cleo).get(response.headers["Location"]).content.decode()
-    assert "Read and decide" in approver_html
+    assert "Review request" in approver_html
     assert "Withdraw" not in approver_html
     withdrawal_response = browser_for(ian).post(
         f"/incidents/{incident.pk}/updates/waiting/{pending_update.pk}/withdrawal/"
@@ -204,14 +204,17 @@ def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident,
     assert not approval.get_pending(incident).exists()
 
 
-# --- what Postgres refuses -------------------------------------------------------------------------------------------
+# --- database constraints --------------------------------------------------------------------------------------------
+
+NOT_APPROVED_SQLSTATE = "RG009"  # the row does not match an approved request
+IMMUTABLE_ROW_SQLSTATE = "RG011"
 
 
 def get_sqlstate(exc_info: Any) -> str:
     return exc_info.value.__cause__.sqlstate
 
 
-@pytest.mark.parametrize("change", [{"text": "Other words"}, {"audience": "stakeholder"}, {"phase": "resolved"}, {}])
+@pytest.mark.parametrize("change", [{"text": "Different text"}, {"audience": "stakeholder"}, {"phase": "resolved"}, {}])
 def test_database_rejects_unapproved_update(incident, ian, rule, change) -> None:
     approval_request = submit_update(incident, ian)
     fields = {"audience": "public", "phase": "investigating", "text": UPDATE_TEXT, **change}
@@ -223,31 +226,31 @@ def test_database_rejects_unapproved_update(incident, ian, rule, change) -> None
             approval_request=approval_request,
             **fields,
         )
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == NOT_APPROVED_SQLSTATE
 
 
 def test_database_rejects_editing_approved_update(incident, ian, cleo, rule) -> None:
     cast_vote(submit_update(incident, ian), cleo)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Update.objects.update(text="Other words")
-    assert get_sqlstate(exc_info) == "RG009"
+        Update.objects.update(text="Different text")
+    assert get_sqlstate(exc_info) == NOT_APPROVED_SQLSTATE
 
 
 def test_pending_update_is_immutable_and_must_match_its_request(incident, ian, rule) -> None:
     approval_request = submit_update(incident, ian)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        PendingUpdate.objects.update(text="Other words")
-    assert get_sqlstate(exc_info) == "RG011"
+        PendingUpdate.objects.update(text="Different text")
+    assert get_sqlstate(exc_info) == IMMUTABLE_ROW_SQLSTATE
     pending_update = PendingUpdate(
         organisation=incident.organisation,
         incident=incident,
         author=ian,
         audience="public",
         phase="investigating",
-        text="Never asked",
+        text="Never submitted",
         approval_request=approval_request,
     )
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         pending_update.save(force_insert=True)
-    assert get_sqlstate(exc_info) == "RG009"
+    assert get_sqlstate(exc_info) == NOT_APPROVED_SQLSTATE
     assert approval_request.expires_at - approval_request.requested_at > timedelta(minutes=5)

@@ -28,7 +28,7 @@ def test_link_shows_only_updates_for_its_audience(client, incident, ian):
     notes.add_note(incident, by=ian, text="canary-note")
     post_update(incident, by=ian, audience="internal", text="canary-internal")
     post_update(incident, by=ian, audience="stakeholder", text="For partners")
-    post_update(incident, by=ian, audience="public", text="For everybody")
+    post_update(incident, by=ian, audience="public", text="For the public")
     pages = {
         audience: client.get(get_link_path(shared_links.create_link(incident, by=ian, audience=audience)))
         for audience in ("stakeholder", "public")
@@ -36,7 +36,7 @@ def test_link_shows_only_updates_for_its_audience(client, incident, ian):
     for page in pages.values():
         assert page.status_code == 200
         assert page["Referrer-Policy"] == "no-referrer"
-        assert "For everybody" in page.content.decode()
+        assert "For the public" in page.content.decode()
         assert "canary" not in page.content.decode()
         assert ian.name not in page.content.decode()
     assert "For partners" in pages["stakeholder"].content.decode()
@@ -57,7 +57,7 @@ def test_tampered_link_returns_404(client, incident, ian, change):
     for name in ("link", "link_stream", "link_now"):
         response = client.get(reverse(f"communications:{name}", args=[change(token)]))
         assert response.status_code == 404
-    assert "Copy it again" in response.content.decode()
+    assert "Copy the full link" in response.content.decode()
 
 
 def test_link_stops_working_when_expired_or_revoked(client, incident, ian, stella):
@@ -69,9 +69,10 @@ def test_link_stops_working_when_expired_or_revoked(client, incident, ian, stell
     assert "expired" in client.get(get_link_path(expiring_link)).content.decode()
     with pytest.raises(ForbiddenError):
         shared_links.revoke(permanent_link, by=stella)
+    # Revoking twice logs one event.
     shared_links.revoke(shared_links.revoke(permanent_link, by=ian), by=ian)
     response = client.get(get_link_path(permanent_link))
-    assert (response.status_code, "was withdrawn" in response.content.decode()) == (404, True)
+    assert (response.status_code, "has been revoked" in response.content.decode()) == (404, True)
     assert shared_links.filter_active_ids({str(permanent_link.pk), str(expiring_link.pk)}) == set()
     assert incident.events.filter(kind="link.revoked").count() == 1
 
@@ -79,13 +80,13 @@ def test_link_stops_working_when_expired_or_revoked(client, incident, ian, stell
 def test_sharing_validates_permission_audience_expiry_and_limit(incident, ian, stella, monkeypatch):
     with pytest.raises(ForbiddenError):
         shared_links.create_link(incident, by=stella, audience="public")
-    with pytest.raises(InvalidInputError, match="needs an account"):
+    with pytest.raises(InvalidInputError, match="require an account"):
         shared_links.create_link(incident, by=ian, audience="internal")
-    with pytest.raises(InvalidInputError, match="over already"):
+    with pytest.raises(InvalidInputError, match="must be in the future"):
         shared_links.create_link(incident, by=ian, audience="public", expires_at=timezone.now())
     monkeypatch.setattr(shared_links, "MAX_ACTIVE_LINKS", 1)
     shared_links.create_link(incident, by=ian, audience="public")
-    with pytest.raises(ApplicationError, match="revoke one"):
+    with pytest.raises(ApplicationError, match="reached the limit"):
         shared_links.create_link(incident, by=ian, audience="public")
 
 
@@ -103,7 +104,7 @@ def test_api_shares_and_revokes_link(api_client_for, client, ian, incident):
     assert api_client.get(path).json()["items"][0]["url"] is None
 
 
-def test_people_share_and_revoke_on_a_page(browser_for, ian, stella, incident):
+def test_user_creates_and_revokes_link_in_ui(browser_for, ian, stella, incident):
     path = reverse("communications:links", args=[incident.pk])
     assert browser_for(stella).get(path).status_code == 403
     browser = browser_for(ian)
@@ -115,7 +116,7 @@ def test_people_share_and_revoke_on_a_page(browser_for, ian, stella, incident):
 
 
 def read_stream_items(port, path, count):
-    """Return the first items of a stream, and leave."""
+    """Read the first `count` events of a stream, then disconnect."""
     http_connection = HTTPConnection("127.0.0.1", port, timeout=10)
     http_connection.request("GET", path, headers={"Host": "testserver"})
     response, items = http_connection.getresponse(), []
@@ -132,21 +133,25 @@ def read_stream_items(port, path, count):
 def test_stream_filters_by_audience_and_omits_names(incident, ian):
     post_update(incident, by=ian, audience="internal", text="canary-internal")
     post_update(incident, by=ian, audience="stakeholder", text="For partners")
-    post_update(incident, by=ian, audience="public", text="For everybody")
+    post_update(incident, by=ian, audience="public", text="For the public")
     links = {
         audience: shared_links.create_link(incident, by=ian, audience=audience)
         for audience in ("public", "stakeholder")
     }
-    expected_texts = ["We declared P1: Share links fail for agencies", "We told stakeholders: For partners"]
+    expected_texts = [
+        "We declared P1: Share links fail for agencies",
+        "We posted an update for stakeholders: For partners",
+    ]
     with run_server() as port:
         streams = {audience: f"/s/{shared_links.get_token(link)}/stream" for audience, link in links.items()}
         items = {
             "public": read_stream_items(port, streams["public"], 1),
             "stakeholder": read_stream_items(port, streams["stakeholder"], 2),
         }
+        # Revoking a link closes its open streams.
         listener = StreamListener(port, f"{streams['public']}?as=page", {})
         shared_links.revoke(links["public"], by=ian)
         assert listener.wait_until_closed() < 5
-    assert [item["text"] for item in items["public"]] == ["We told everybody: For everybody"]
+    assert [item["text"] for item in items["public"]] == ["We posted an update for the public: For the public"]
     assert [item["text"] for item in items["stakeholder"]] == expected_texts
     assert ian.name not in json.dumps(items)

@@ -46,8 +46,8 @@ def build_announcement(component, starts_in=HOUR, **overrides):
 
 
 def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):
-    for title, begins in (("Next week", 24 * HOUR), ("Just now", -HOUR / 2), ("Tomorrow", 12 * HOUR)):
-        lifecycle.announce(portal.organisation, build_announcement(portal, begins, title=title), by=ian)
+    for title, starts_in in (("Next week", 24 * HOUR), ("Just now", -HOUR / 2), ("Tomorrow", 12 * HOUR)):
+        lifecycle.announce(portal.organisation, build_announcement(portal, starts_in, title=title), by=ian)
     Maintenance.objects.create(
         organisation=portal.organisation,
         title="Last week",
@@ -55,7 +55,7 @@ def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):
         ends_at=timezone.now() - 29 * HOUR,
     )
     html = client.get(PAGE).content.decode()
-    assert "Maintenance is under way" in html
+    assert "Maintenance in progress" in html
     positions = [html.index(title) for title in ("Just now", "Tomorrow", "Next week", "Past incidents", "Last week")]
     assert positions == sorted(positions)
     assert client.get(f"{PAGE}notice.json").json()["state"] == "maintenance"
@@ -64,6 +64,7 @@ def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):
 def test_subscribers_are_emailed_on_announce_change_and_cancel(portal, ian, provider_simulators, browser_for):
     subscriptions.confirm(subscriptions.request_subscription(portal.organisation, ADA))
     maintenance = lifecycle.announce(portal.organisation, build_announcement(portal), by=ian)
+    # Repeating an identical announcement does not create a second one.
     assert (
         lifecycle.announce(portal.organisation, lifecycle.get_current_announcement(maintenance), by=ian) == maintenance
     )
@@ -74,12 +75,13 @@ def test_subscribers_are_emailed_on_announce_change_and_cancel(portal, ian, prov
     ):
         action()
         notify_of_maintenance()
-        notify_of_maintenance()
+        notify_of_maintenance()  # a second sweep must not send duplicates
     deliver()
+    # The first email is the subscription confirmation.
     subjects = [email["subject"] for email in list_emails(provider_simulators)[1:]]
     assert subjects == [
-        "Planned maintenance: Upgrade",
-        "Maintenance changed: Upgrade",
+        "Scheduled maintenance: Upgrade",
+        "Maintenance updated: Upgrade",
         "Maintenance cancelled: Upgrade",
     ]
     with pytest.raises(ApplicationError, match="was cancelled"):
@@ -90,10 +92,10 @@ def test_maintenance_appears_in_feed_and_calendar(client, portal, ian):
     lifecycle.announce(
         portal.organisation, build_announcement(portal, title="Upgrade; part 1, " + "long " * 20), by=ian
     )
-    assert "Planned maintenance: Upgrade" in client.get(f"{PAGE}feed.atom").content.decode()
+    assert "Scheduled maintenance: Upgrade" in client.get(f"{PAGE}feed.atom").content.decode()
     calendar = client.get(f"{PAGE}maintenance.ics").content
     assert b"SUMMARY:Upgrade\\; part 1\\, long" in calendar
-    assert max(len(line) for line in calendar.split(b"\r\n")) <= 75
+    assert max(len(line) for line in calendar.split(b"\r\n")) <= 75  # RFC 5545 line folding
 
 
 def test_release_window_prefills_announcement(portal, ian, browser_for, api_client_for):
@@ -114,7 +116,7 @@ def test_announcement_waits_for_external_message_approval(client, portal, ian):
     cleo = PersonFactory(organisation=portal.organisation, name="Cleo", roles=["client-success-lead"])
     Rule.objects.create(
         organisation=portal.organisation,
-        name="Two read it first",
+        name="Review external messages",
         kinds=["message.external"],
         required_approvers={"all_of": ["client-success-lead"]},
     )

@@ -66,7 +66,8 @@ def test_error_rate_placeholder_requires_metrics_connection(
     path, payload = f"/incidents/{incident.pk}/updates", {"audience": "internal", "template": "Public"}
     error_response = api_client_for(ian).post(path, payload)
     assert (error_response.status_code, error_response.json()["missing"]) == (422, ["now.error_rate"])
-    assert "nothing is connected that measures it" in error_response.json()["detail"]
+    assert "no connected provider or synthetic check reports it" in error_response.json()["detail"]
+    # With a metrics connection, the placeholder is filled in.
     connection = ConnectionFactory(
         organisation=environment.organisation, provider="prometheus", simulators=provider_simulators
     )
@@ -75,7 +76,7 @@ def test_error_rate_placeholder_requires_metrics_connection(
     )
     response = api_client_for(ian).post(path, payload)
     assert response.status_code == 201
-    assert re.fullmatch(r"Now [\d.]+ % of requests fail\.", Update.objects.get().text)
+    assert re.fullmatch(r"Now [\d.]+% of requests fail\.", Update.objects.get().text)
 
 
 def test_placeholders_in_incident_title_are_not_evaluated(incident, environment, published):

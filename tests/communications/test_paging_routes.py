@@ -36,8 +36,8 @@ def deliver():
         pass
 
 
-def get_pagerduty_incident(outside):
-    return outside.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"][PAGERDUTY_INCIDENT_ID]
+def get_pagerduty_incident(simulators):
+    return simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"][PAGERDUTY_INCIDENT_ID]
 
 
 @pytest.mark.django_db(transaction=True)
@@ -45,31 +45,34 @@ def test_updates_are_held_until_pagerduty_incident_is_linked(
     incident, ian, pager, browser_for, provider_simulators, api_client_for
 ):
     post_update(incident, by=ian, audience="internal", text="Only we know")
-    post_update(incident, by=ian, audience="stakeholder", text="We look into it")
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load")
     deliver()
     messages = reverse("communications:sent", args=[incident.pk])
-    assert "Name it on the page" in browser_for(ian).get(messages).content.decode()
+    assert "No Pager incident is linked" in browser_for(ian).get(messages).content.decode()
+    # Linking the PagerDuty incident releases the queued updates.
     path = reverse("communications:create_counterpart", args=[incident.pk])
     url = f"https://motion.pagerduty.com/incidents/{PAGERDUTY_INCIDENT_ID}"
     assert browser_for(ian).post(path, {"connection": pager.pk, "reference": url}).status_code == 302
     assert get_reference(incident, pager) == PAGERDUTY_INCIDENT_ID
     deliver()
     requests = provider_simulators.journal("pagerduty")
+    # Both updates become notes. Only the stakeholder update is also a status update.
     assert [entry["path"].rpartition("/")[2] for entry in requests] == ["notes", "notes", "status_updates"]
     assert "Only we know" not in str(requests[-1])
+    # Resolving the incident resolves the linked one.
     lifecycle.resolve(incident, by=ian)
     deliver()
     assert get_pagerduty_incident(provider_simulators)["status"] == "resolved"
-    (counterpart,) = api_client_for(ian).get(f"/incidents/{incident.pk}/counterparts").json()["items"]
-    assert counterpart == {"connection": str(pager.pk), "name": "Pager", "reference": PAGERDUTY_INCIDENT_ID}
+    (linked_incident,) = api_client_for(ian).get(f"/incidents/{incident.pk}/counterparts").json()["items"]
+    assert linked_incident == {"connection": str(pager.pk), "name": "Pager", "reference": PAGERDUTY_INCIDENT_ID}
 
 
 def test_notes_go_to_incident_opened_by_portal_alert(incident, ian, pager, provider_simulators):
     provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
     enqueue(pager, "P1 Portal: it is down", reason="alarm:1", incident=incident)
     deliver()
-    provider_simulators.advance(60)  # PagerDuty takes an event at once, and shows its incident a moment later
-    post_update(incident, by=ian, audience="internal", text="We look into it")
+    provider_simulators.advance(60)  # PagerDuty accepts the event immediately but opens its incident later
+    post_update(incident, by=ian, audience="internal", text="Some pages fail to load")
     dispatcher.sweep()
     deliver()
     reference = get_reference(incident, pager)
@@ -77,9 +80,9 @@ def test_notes_go_to_incident_opened_by_portal_alert(incident, ian, pager, provi
 
 
 def test_linking_rejects_invalid_reference_and_provider(incident, ian, pager, environment):
-    with pytest.raises(InvalidInputError, match="Give its number"):
+    with pytest.raises(InvalidInputError, match="Enter the incident number"):
         link_external_incident(incident, pager, "what is it?", by=ian)
     chat = environment.connections.get(role="chat").connection
-    with pytest.raises(InvalidInputError, match="keeps no incidents"):
+    with pytest.raises(InvalidInputError, match="not a paging connection"):
         link_external_incident(incident, chat, PAGERDUTY_INCIDENT_ID, by=ian)
     assert get_reference(incident, pager) == ""

@@ -1,4 +1,4 @@
-"""Missing approvers get a text and a call for a P1, but not for lower severities or closed requests."""
+"""Missing approvers get an SMS and a call for a P1, but not for lower severities or closed requests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
-NUMBER = "+491701234567"
+NUMBER = "+491701234567"  # Mia's phone number, normalised
 
 
 @pytest.fixture
@@ -60,9 +60,9 @@ def request_approval(incident, ian):
     )
 
 
-def list_twilio_requests(outside):
-    """Return the requests sent to Twilio as (kind, number, text)."""
-    twilio_orders = outside.state("twilio")["orders"].items()
+def list_twilio_requests(simulators):
+    """Return the requests sent to Twilio as (SID prefix, number, text). "CA" is a call and "SM" an SMS."""
+    twilio_orders = simulators.state("twilio")["orders"].items()
     return sorted(
         (sid[:2], order["shown"]["to"], order["said"] or order["shown"]["body"]) for sid, order in twilio_orders
     )
@@ -72,42 +72,51 @@ def list_twilio_requests(outside):
 def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_simulators, incident, ian, mia, twilio):
     approval_request = request_approval(incident, ian)
     delivery.deliver_due()
-    assert list_twilio_requests(provider_simulators) == [], "the first request wakes nobody by telephone"
+    assert list_twilio_requests(provider_simulators) == [], "the initial request must not trigger an SMS or a call"
     remind(approval_request, by=ian, slot_position=1)
-    assert list_channels(approval_request, 1) == ["Mia Castellano by mail, text and call"]
+    assert list_channels(approval_request, 1) == ["Mia Castellano via email, SMS and phone call"]
     delivery.deliver_due()
     (_, called, spoken), (_, texted, text) = list_twilio_requests(provider_simulators)
     assert (called, texted) == (NUMBER, NUMBER)
-    assert "Reminder, vote by" in spoken
+    assert "Reminder: approval needed by" in spoken
     assert re.search(r"https://portal\.example/\S+$", text)
+    # Twilio reports that the call was not answered.
     notice = Notification.objects.get(delivery_channel="call")
     webhook_url = webhooks.get_webhook_url(twilio)
     callback = provider_simulators.run_action(
         "twilio", "report", sid=notice.external_reference, status="no-answer", address=webhook_url
     )
 
-    def report(signature):
+    def post_callback(signature):
         headers = {"X-Twilio-Signature": signature}
         body, kind = urlencode(callback["form"]), "application/x-www-form-urlencoded"
         path = webhook_url.removeprefix("https://portal.example")
         return Client().post(path, body, content_type=kind, headers=headers).status_code
 
-    assert (report("bm9ib2R5"), report(callback["signature"]), report(callback["signature"])) == (401, 200, 200)
+    # An invalid signature is rejected, and a repeated callback is harmless.
+    assert (post_callback("bm9ib2R5"), post_callback(callback["signature"]), post_callback(callback["signature"])) == (
+        401,
+        200,
+        200,
+    )
     notice.refresh_from_db()
-    assert (notice.state, notice.last_error) == ("given_up", "Nobody answered the call.")
+    assert (notice.state, notice.last_error) == ("given_up", "No one picked up the call.")
 
 
 @pytest.mark.django_db(transaction=True)
 def test_phone_reminders_respect_severity_closed_requests_and_preferences(provider_simulators, incident, ian, mia):
     approval_request = request_approval(incident, ian)
+    # Mia has disabled SMS, so only a call is queued.
     preferences.update_preferences(mia, channels=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
     remind(approval_request, by=ian)
     assert list(
         Notification.objects.filter(delivery_channel__in=["text", "call"]).values_list("delivery_channel", flat=True)
     ) == ["call"]
+    # The call is dropped because the request is closed before delivery.
     questions.void(approval_request, by=ian, reason="not needed")
     delivery.deliver_due()
     assert list_twilio_requests(provider_simulators) == []
+    # A P3 reminder queues no further call.
     incident.severity = "P3"
     incident.save(update_fields=["severity"])
     remind(request_approval(incident, ian), by=ian)
@@ -115,13 +124,17 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
 
 
 @pytest.mark.django_db(transaction=True)
-def test_trial_notification_and_phone_number_validation(provider_simulators, incident, mia, browser_for):
-    assert "text and call" in send_test_notification(mia)
+def test_sample_notification_and_phone_number_validation(provider_simulators, incident, mia, browser_for):
+    assert "SMS and phone call" in send_test_notification(mia)
     delivery.deliver_due()
     assert [kind for kind, *_ in list_twilio_requests(provider_simulators)] == ["CA", "SM"]
+    # A number without a country code cannot be used.
     mia.phone = "0170 1234567"
     mia.save(update_fields=["phone"])
-    assert "You cannot be texted or called" in browser_for(mia).get("/profile/notifications/").content.decode()
+    assert (
+        "Enter your phone number to receive SMS and calls"
+        in browser_for(mia).get("/profile/notifications/").content.decode()
+    )
     form_data = {"ways": ["call"], "phone": "+49 (0)170 1234567"}
     assert (
         browser_for(mia).post("/profile/notifications/choices/", {**form_data, "phone": "call me"}).status_code == 422
@@ -129,4 +142,7 @@ def test_trial_notification_and_phone_number_validation(provider_simulators, inc
     assert browser_for(mia).post("/profile/notifications/choices/", form_data).status_code == 302
     mia.refresh_from_db()
     assert (mia.phone, "call" in mia.disabled_channels) == ("+49 (0)170 1234567", False)
-    assert "You cannot be texted or called" not in browser_for(mia).get("/profile/notifications/").content.decode()
+    assert (
+        "Enter your phone number to receive SMS and calls"
+        not in browser_for(mia).get("/profile/notifications/").content.decode()
+    )

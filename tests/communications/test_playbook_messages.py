@@ -38,10 +38,10 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
     assert run.state == "succeeded"
     delivery.deliver_due()
     scenario.incident.refresh_from_db()
+    # The step's message announces the next update in 15 minutes.
     assert scenario.incident.next_update_at == run.steps.get(name="Tell the team").finished_at + timedelta(minutes=15)
-    assert [pledge.title[:17] for pledge in list_open_follow_ups(scenario.incident) if "update" in pledge.title] == [
-        "Another update by"
-    ]
+    (update_title,) = [item.title for item in list_open_follow_ups(scenario.incident) if "update" in item.title]
+    assert update_title.startswith("Next update by")
 
     scenario.propose(ONLY_HOSTING, target=scenario.bad)  # defines no templates
     assert render_template(scenario.incident, "Summary").text == "We went back to v2.30.4."
@@ -55,6 +55,7 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
         entry["text"] for channel in channels if channel["name"] == "general" for entry in channel["messages"]
     ]
 
+    # Resolving the incident also resolves the status page entry that the run created.
     lifecycle.resolve(scenario.incident, by=scenario.rae)
     delivery.deliver_due()
     status_writes = [entry for entry in scenario.outside.journal("statuspage") if entry["method"] in ("PATCH", "PUT")]

@@ -26,7 +26,7 @@ from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db
 PAGE = "/status/motion/"
-UNCONFIRMED_TEXT = "cannot confirm"
+UNCONFIRMED_TEXT = "Status of some systems is unknown"
 
 
 def create_probe_round(environment, *, failures=0, seconds_ago=0):
@@ -56,7 +56,7 @@ def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, envi
     path = reverse("communications:edit_public")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
-    assert "It is closed" in browser.get(path).content.decode()
+    assert "The status page is not public" in browser.get(path).content.decode()
     assert browser.post(path, {"open": "on", f"name_{environment.pk}": "The portal"}).status_code == 302
     assert "The portal" in client.get(PAGE).content.decode()
     assert browser.post(path, {f"name_{environment.pk}": "The portal"}).status_code == 302
@@ -71,6 +71,7 @@ def test_component_absent_from_form_keeps_its_name(browser_for, amy, open_status
         (environment.pk, "The portal"),
         (other.pk, "Exports"),
     }
+    # A blank name removes the component.
     browser_for(amy).post(path, {"open": "on", f"name_{environment.pk}": " "})
     assert Component.objects.get().environment == other
 
@@ -85,7 +86,7 @@ def test_page_shows_only_public_updates(client, open_status_page, incident, ian)
     assert incident.title not in initial_html
     post_update(incident, by=ian, audience="public", text="Links may not open.", next_update_minutes=15)
     html = client.get(PAGE).content.decode()
-    for text in ("Some services", "Links may not open.", incident.title, "Next update by"):
+    for text in ("Some systems are", "Links may not open.", incident.title, "Next update by"):
         assert text in html
     for secret in ("canary", ian.name):
         assert secret not in html
@@ -96,9 +97,9 @@ def test_healthy_status_requires_recent_successful_probe(client, open_status_pag
     create_probe_round(environment, seconds_ago=600)
     stale_html = client.get(PAGE).content.decode()
     assert UNCONFIRMED_TEXT in stale_html
-    assert "Last measured in order" in stale_html
+    assert "Last confirmed operational" in stale_html
     create_probe_round(environment)
-    assert "No problems reported" in client.get(PAGE).content.decode()
+    assert "All systems operational" in client.get(PAGE).content.decode()
     ProbeRound.objects.all().delete()
     create_probe_round(environment, failures=1)
     assert UNCONFIRMED_TEXT in client.get(PAGE).content.decode()
@@ -110,78 +111,77 @@ def test_unannounced_incident_prevents_healthy_status_until_suppressed(
     create_probe_round(incident.environment)
     assert UNCONFIRMED_TEXT in client.get(PAGE).content.decode()
     internal_html = browser_for(ian).get(incident.get_absolute_url()).content.decode()
-    assert "Tell the public?" in internal_html
+    assert "<h2>Public update</h2>" in internal_html
     suppress_url = reverse("communications:create_public_silence", args=[incident.pk])
     assert browser_for(ian).post(suppress_url, {"reason": "Only our own reports are late"}).status_code == 302
-    assert "No problems reported" in client.get(PAGE).content.decode()
-    assert "Tell the public?" not in browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    assert "All systems operational" in client.get(PAGE).content.decode()
+    assert "<h2>Public update</h2>" not in browser_for(ian).get(incident.get_absolute_url()).content.decode()
 
 
 def test_published_incident_cannot_be_suppressed(open_status_page, incident, ian):
-    post_update(incident, by=ian, audience="public", text="We look.")
-    with pytest.raises(ApplicationError, match="shows INC-1 already"):
+    post_update(incident, by=ian, audience="public", text="Links fail.")
+    with pytest.raises(ApplicationError, match="INC-1 is already on the public status page"):
         mark_not_public(incident, by=ian, reason="Nobody noticed")
 
 
 def test_externally_visible_incident_shows_generic_notice(client, open_status_page, incident):
     Incident.objects.filter(pk=incident.pk).update(externally_visible=True)
     html = client.get(PAGE).content.decode()
-    assert "A problem with The portal" in html
+    assert "Issue affecting The portal" in html
     assert incident.title not in html
 
 
 def test_resolved_incident_moves_to_history(client, open_status_page, incident, ian):
     create_probe_round(incident.environment)
-    post_update(incident, by=ian, audience="public", text="We look.")
+    post_update(incident, by=ian, audience="public", text="Links fail.")
     lifecycle.resolve(incident, by=ian)
     html = client.get(PAGE).content.decode()
-    assert "No problems reported" in html
-    assert html.index("Past incidents") < html.index("We look.")
+    assert "All systems operational" in html
+    assert html.index("Past incidents") < html.index("Links fail.")
 
 
-def test_page_is_publicly_cacheable_with_etag(client, open_status_page, incident, ian):
+def test_page_is_publicly_cacheable_with_etag(client, open_status_page, incident):
     first_response = client.get(PAGE)
     assert "public" in first_response["Cache-Control"]
     assert "Set-Cookie" not in first_response
     assert client.get(PAGE, headers={"If-None-Match": first_response["ETag"]}).status_code == 304
-    post_update(incident, by=ian, audience="public", text="We look.")
 
 
 @pytest.mark.django_db(transaction=True)
 def test_new_update_changes_etag(client, open_status_page, incident, ian):
     first_response = client.get(PAGE)
-    post_update(incident, by=ian, audience="public", text="We look.")
+    post_update(incident, by=ian, audience="public", text="Links fail.")
     second_response = client.get(PAGE, headers={"If-None-Match": first_response["ETag"]})
     assert second_response.status_code == 200
-    assert "We look." in second_response.content.decode()
+    assert "Links fail." in second_response.content.decode()
 
 
 def test_query_count_is_bounded_with_many_incidents(
     client, open_status_page, incident, environment, ian, django_assert_max_num_queries
 ):
     for _ in range(5):
-        post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="We look.")
+        post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Links fail.")
     with django_assert_max_num_queries(12):
         client.get(PAGE)
 
 
 def test_feed_contains_update_text(client, open_status_page, incident, ian):
-    post_update(incident, by=ian, audience="public", text="We <b>look</b>.")
+    post_update(incident, by=ian, audience="public", text="Links <b>fail</b>.")
     feed = client.get(f"{PAGE}feed.atom")
     assert feed["Content-Type"].startswith("application/atom+xml")
     entries = ElementTree.fromstring(feed.content).findall("{http://www.w3.org/2005/Atom}entry")
-    assert [entry.findtext("{http://www.w3.org/2005/Atom}summary") for entry in entries] == ["We <b>look</b>."]
+    assert [entry.findtext("{http://www.w3.org/2005/Atom}summary") for entry in entries] == ["Links <b>fail</b>."]
 
 
-def test_the_feed_has_every_problem_that_the_page_lists(client, open_status_page, incident, ian):
+def test_feeds_include_incident_without_public_updates(client, open_status_page, incident, ian):
     Incident.objects.filter(pk=incident.pk).update(externally_visible=True)
     lifecycle.resolve(incident, by=ian)
-    assert "A problem with The portal" in client.get(PAGE).content.decode()
+    assert "Issue affecting The portal" in client.get(PAGE).content.decode()
     for name in ("feed.atom", "feed.rss"):
-        assert "A problem with The portal" in client.get(f"{PAGE}{name}").content.decode()
+        assert "Issue affecting The portal" in client.get(f"{PAGE}{name}").content.decode()
 
 
-def test_only_administrators_change_it(environment, ian):
+def test_only_administrators_can_configure_page(environment, ian):
     with pytest.raises(ForbiddenError):
         public_page.configure(environment.organisation, by=ian, open=True, intro="", names={})
     assert not StatusPage.objects.exists()
@@ -217,7 +217,7 @@ def test_open_page_refreshes_within_a_minute(open_status_page, incident, ian, se
         expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile(UNCONFIRMED_TEXT))
         post_update(incident, by=ian, audience="public", text="Links may not open.")
         reader.clock.fast_forward("01:00")
-        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Some services"))
+        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Some systems are"))
         expect(reader.get_by_text("Links may not open.")).to_be_visible()
 
 
@@ -225,12 +225,12 @@ def test_notice_json_is_public_cacheable_and_cors_enabled(client, open_status_pa
     initial_response = client.get(f"{PAGE}notice.json")
     assert (initial_response.json()["state"], initial_response.json()["incidents"]) == ("unknown", [])
     post_update(incident, by=ian, audience="internal", text="canary-internal")
-    post_update(incident, by=ian, audience="public", text="We look.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     response = client.get(f"{PAGE}notice.json")
     assert response["Access-Control-Allow-Origin"] == "*"
     assert "public" in response["Cache-Control"]
-    assert response.json()["notice"] == f"We are working on it: {incident.title}."
+    assert response.json()["notice"] == f"Ongoing incident: {incident.title}."
     (entry,) = response.json()["incidents"]
-    assert (entry["part"], entry["text"], entry["phase"]) == ("The portal", "We look.", "investigating")
+    assert (entry["part"], entry["text"], entry["phase"]) == ("The portal", "Links fail.", "investigating")
     assert "canary" not in response.content.decode()
     assert client.get(f"{PAGE}notice.json", headers={"If-None-Match": response["ETag"]}).status_code == 304

@@ -23,6 +23,7 @@ from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 
 FILE_EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
+NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."
 
 
 @pytest.fixture
@@ -64,15 +65,15 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     approval_request = create_approval_request(chatless_incident, ian)
     assert delivery.deliver_due() == 1
     (mail,) = smtp_server.mails
-    assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approve or reject")
+    assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approval needed")
     link = urlsplit(mail.get_content().split()[-1]).path
     assert browser_for(ian).get(link).url == "/incidents/"
-    assert Notification.objects.get().opened_at is None, "somebody else has followed it"
+    assert Notification.objects.get().opened_at is None, "opening by another user must not count"
     assert browser_for(mia).get(link).url == "/incidents/"
     html = browser_for(ian).get(f"/approvals/{approval_request.pk}/messages/").content.decode()
     assert mia.name in html
-    assert "taken by the mail server" in html
-    assert "opened" in html.partition("taken by")[2]
+    assert "accepted by the mail server" in html
+    assert "opened" in html.partition("accepted by")[2]
 
 
 def test_reminder_sends_another_email(
@@ -80,21 +81,22 @@ def test_reminder_sends_another_email(
 ) -> None:
     approval_request = create_approval_request(chatless_incident, ian)
     response = browser_for(ian).post(f"/approvals/{approval_request.pk}/reminders/", follow=True)
-    assert f"is on its way: {mia.name} by mail" in response.content.decode()
+    assert f"{mia.name} via email" in response.content.decode()
     dispatcher.sweep()
     assert delivery.deliver_due() == 2
-    assert [mail["Subject"].split()[0] for mail in smtp_server.mails] == ["Approve", "Reminder,"]
+    assert [mail["Subject"].split()[0] for mail in smtp_server.mails] == ["Approval", "Reminder:"]
 
 
 def test_rejected_email_reports_error_and_phone_number(
     chatless_incident: Any, ian: Any, mia: Any, smtp_server: Any
 ) -> None:
+    # The test SMTP server rejects addresses that start with "gone".
     mia.email, mia.phone = "gone@example.com", "+61 3 5550 1234"
     mia.save()
     approval_request = create_approval_request(chatless_incident, ian)
     assert delivery.deliver_due() == 0
     warning = find_unreachable(approval_request)
-    assert warning.fact == "Nobody was told."
+    assert warning.fact == "No approvers were notified."
     assert "550 no such mailbox" in warning.text
     assert warning.text.endswith(f"Call {mia.name} (+61 3 5550 1234).")
 
@@ -111,6 +113,7 @@ def test_smtp_outage_costs_one_attempt_per_batch(
     remind(create_approval_request(chatless_incident, ian), by=ian)
     dispatcher.sweep()
     assert delivery.deliver_due() == 0
+    # Of the two emails (request and reminder), only the first was attempted.
     assert sorted(Notification.objects.values_list("attempts", "state")) == [(0, "waiting"), (1, "waiting")]
 
 
@@ -141,7 +144,7 @@ def test_push_410_disables_device(chatless_incident: Any, ian: Any, mia: Any) ->
         delivery.deliver_due()
     assert Device.objects.get().ended_at is not None
     assert Notification.objects.get(delivery_channel="phone").last_error.startswith(
-        "Chrome on Android takes no notifications any more"
+        "The push subscription for Chrome on Android is no longer valid"
     )
 
 
@@ -149,7 +152,7 @@ def test_disallowed_or_invalid_push_subscription_is_rejected(mia: Any, monkeypat
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     with pytest.raises(InvalidInputError, match="Address not allowed"):
         devices.register(mia, name="Chrome", **Browser().build_subscription("http://127.0.0.1:9/a"))
-    with pytest.raises(InvalidInputError, match="did not say where"):
+    with pytest.raises(InvalidInputError, match="invalid push subscription"):
         devices.register(mia, name="Chrome", endpoint="https://push.example/a", public_key="AAAA", secret="AAAA")
 
 
@@ -178,7 +181,7 @@ def test_only_severe_incident_overrides_quiet_hours(
         create_approval_request(incident, ian)
         delivery.deliver_due()
     assert [payload["silent"] for payload in browser.got] == [silent]
-    assert not Notification.objects.filter(delivery_channel="mail").exists(), "she has switched mails off"
+    assert not Notification.objects.filter(delivery_channel="mail").exists(), "Mia has disabled email"
 
 
 def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, provider_simulators: Any) -> None:
@@ -205,6 +208,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
     expiry.process_deadlines()
     for event in Event.objects.filter(kind="question.rung_reached"):
         dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
+    # Both escalation levels were reached: Mia is notified for each, but PagerDuty only once.
     assert Notification.objects.filter(connection=pager).count() == 1
     assert Notification.objects.filter(person=mia, urgent=True, reason__startswith="event:").count() == 2
 
@@ -216,28 +220,25 @@ def test_page_names_who_to_call_when_no_channel_exists(
     approval_request = create_approval_request(chatless_incident, ian)
     assert not Notification.objects.exists()
     url = f"/approvals/{approval_request.pk}/"
-    assert (
-        f"<b>Nobody can be told.</b> No chat, mail server or phone is set up for this. Call {mia.name}."
-        in _get_text(browser_for(ian).get(url))
+    assert f"<b>Approvers cannot be notified.</b> {NO_CHANNEL_MESSAGE} Call {mia.name}." in _get_text(
+        browser_for(ian).get(url)
     )
     response = browser_for(ian).post(f"{url}reminders/", follow=True)
-    assert f"Nobody was reminded. No chat, mail server or phone is set up for this. Call {mia.name}." in _get_text(
-        response
-    )
+    assert f"No reminder was sent. {NO_CHANNEL_MESSAGE} Call {mia.name}." in _get_text(response)
 
 
-def test_trial_notification_uses_every_channel(mia: Any, browser_for: Any, smtp_server: Any) -> None:
+def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp_server: Any) -> None:
     browser = Browser()
     with push_service(browser) as endpoint:
         assert browser_for(mia).post("/profile/devices/", browser.build_subscription(endpoint)).status_code == 302
-        assert "A trial is on its way: mail and" in _get_text(
+        assert "Test notification queued for email and" in _get_text(
             browser_for(mia).post("/profile/notifications/trials/", follow=True)
         )
         delivery.deliver_due()
-    assert browser.got[0]["title"] == smtp_server.mails[0]["Subject"] == "A trial: this is how you are told"
+    assert browser.got[0]["title"] == smtp_server.mails[0]["Subject"] == "Test notification"
     html = _get_text(browser_for(mia).get("/profile/notifications/"))
-    assert "taken by the mail server" in html
-    assert "not shown yet" in html
+    assert "accepted by the mail server" in html
+    assert "not yet displayed" in html
 
 
 def _get_text(response: Any) -> str:

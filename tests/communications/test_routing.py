@@ -9,16 +9,19 @@ import time_machine
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.checklists.lifecycle import create_checklist
 from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.notifications.channels import get_channel_inventory
 from apps.communications.notifications.routes import create_route, retire_route
 from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
 from apps.communications.updates.lifecycle import post_update
+from apps.communications.updates.resolution import post_resolution
 from apps.incidents import lifecycle
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Incident
 from apps.incidents.terms import set_clients
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
@@ -55,9 +58,9 @@ def list_notice_texts(route):
 @pytest.mark.django_db(transaction=True)
 def test_update_is_emailed_only_to_its_audience(incident, ian, agencies, provider_simulators):
     post_update(incident, by=ian, audience="internal", text="canary-internal")
-    post_update(incident, by=ian, audience="public", text="We look into it.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="public", text="Some pages fail to load.", next_update_minutes=15)
     assert len(list_notice_texts(agencies)) == 1
-    assert "We look into it." in list_notice_texts(agencies)[0]
+    assert "Some pages fail to load." in list_notice_texts(agencies)[0]
     delivery.deliver_due()
     emails = [entry for entry in provider_simulators.journal("resend") if entry["method"] == "POST"]
     assert len(emails) == 1
@@ -66,10 +69,11 @@ def test_update_is_emailed_only_to_its_audience(incident, ian, agencies, provide
 
 
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.parametrize("hours", [0, -2], ids=["right-clock", "slow-clock"])
+@pytest.mark.parametrize("hours", [0, -2], ids=["correct-clock", "slow-clock"])
 def test_sweep_routes_missed_update_once(incident, ian, agencies, hours):
-    with time_machine.travel(timezone.now() + timedelta(hours=hours)):  # that of Postgres stays right
-        post_update(incident, by=ian, audience="public", text="We look into it.")
+    with time_machine.travel(timezone.now() + timedelta(hours=hours)):  # does not affect the PostgreSQL clock
+        post_update(incident, by=ian, audience="public", text="Some pages fail to load.")
+    # Simulate a lost signal: the update exists but was never routed.
     Notification.objects.all().delete()
     Update.objects.update(routed_at=None)
     dispatcher.sweep()
@@ -91,9 +95,11 @@ def test_updates_continue_same_thread_and_status_entry(
     assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
     posts = [entry for entry in provider_simulators.journal("slack") if "chat.postMessage" in entry["path"]]
     threads = [
-        "thread_ts" in str(entry) for entry in posts if "We are looking into it" in str(entry) or "words" in str(entry)
+        "thread_ts" in str(entry)
+        for entry in posts
+        if "We are investigating this issue" in str(entry) or "words" in str(entry)
     ]
-    assert threads == [False, True, True], "the head, then what stands under it"
+    assert threads == [False, True, True], "the thread root, then two replies"
     create_requests = [entry for entry in provider_simulators.journal("statuspage") if entry["method"] == "POST"]
     assert len(create_requests) == 1
 
@@ -123,7 +129,7 @@ def test_deferred_route_gets_latest_update_once_identified(incident, ian, amy, e
         "moment": "assessed",
     }
     clients = create_route(environment.organisation, by=amy, **fields)
-    post_update(incident, by=ian, audience="stakeholder", text="We look into it.")
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     post_update(incident, by=ian, audience="stakeholder", text="We know more.")
     assert list_notice_texts(clients) == []
     lifecycle.identify(incident, by=ian)
@@ -133,9 +139,9 @@ def test_deferred_route_gets_latest_update_once_identified(incident, ian, amy, e
 
 @pytest.mark.django_db(transaction=True)
 def test_resolution_is_sent_to_previously_notified_routes(incident, ian, agencies):
-    post_update(incident, by=ian, audience="stakeholder", text="We look into it.")
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     lifecycle.resolve(incident, by=ian)
-    assert "This is resolved" in list_notice_texts(agencies)[-1]
+    assert "This incident has been resolved" in list_notice_texts(agencies)[-1]
     assert incident.updates.filter(phase="resolved").count() == 1
     dispatcher.sweep()
     assert len(list_notice_texts(agencies)) == 2
@@ -149,28 +155,47 @@ def test_unannounced_incident_sends_no_resolution(incident, ian, agencies):
     assert list_notice_texts(agencies) == []
 
 
+@pytest.mark.parametrize(
+    ("existing_title", "expected_titles"),
+    [
+        ("What those outside are owed", {"What those outside are owed"}),
+        ("Unrelated checklist", {"Unrelated checklist", "External follow-ups"}),
+    ],
+    ids=["legacy-title", "other-title"],
+)
+def test_resolution_does_not_duplicate_checklist_with_legacy_title(incident, ian, existing_title, expected_titles):
+    """Earlier versions stored the "External follow-ups" checklist as "What those outside are owed"."""
+    create_checklist(incident, None, existing_title, [{"text": "Send an incident summary."}], by=SYSTEM)
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
+    lifecycle.resolve(incident, by=ian)
+    assert post_resolution(incident) == 1
+    assert set(incident.checklists.values_list("title", flat=True)) == expected_titles
+
+
 def test_false_or_incomplete_public_update_is_rejected(incident, ian):
     lifecycle.start_recovery(incident)
-    with pytest.raises(InvalidInputError, match="still under way"):
+    with pytest.raises(InvalidInputError, match="still in progress"):
         post_update(incident, by=ian, audience="public", text="The issue is resolved.")
-    with pytest.raises(InvalidInputError, match=r"Fill in incident\.summary"):
+    with pytest.raises(InvalidInputError, match=r"Fill in these placeholders: incident\.summary"):
         post_update(incident, by=ian, audience="public", text="It is [[incident.summary]].")
     assert not Update.objects.exists()
+    # Internal updates are not fact-checked.
     post_update(incident, by=ian, audience="internal", text="The issue is resolved, I think.")
 
 
 def test_chat_is_reminded_before_and_after_update_is_due(incident, ian):
-    def due(minutes):
-        Incident.objects.filter(pk=incident.pk).update(next_update_at=timezone.now() + timedelta(minutes=minutes))
+    def list_reminders(*, due_in_minutes):
+        next_update_at = timezone.now() + timedelta(minutes=due_in_minutes)
+        Incident.objects.filter(pk=incident.pk).update(next_update_at=next_update_at)
         dispatcher.sweep()
-        dispatcher.sweep()
+        dispatcher.sweep()  # a second sweep must not send duplicates
         return reminders.order_by("-created_at").values_list("text", flat=True)
 
     reminders = Notification.objects.filter(incident=incident).exclude(reason__startswith=THREAD_ROOT_PREFIX)
 
-    assert list(due(10)) == []
-    assert "due at" in due(2)[0]
-    assert "was due at" in due(-6)[0]
+    assert list(list_reminders(due_in_minutes=10)) == []
+    assert "is due at" in list_reminders(due_in_minutes=2)[0]
+    assert "is overdue" in list_reminders(due_in_minutes=-6)[0]
     assert reminders.count() == 2
 
 
@@ -184,12 +209,13 @@ def test_route_creation_is_validated(environment, ian, amy, make_connection, age
         make(by=ian, connection=mail, recipients=["a@b.example"])
     with pytest.raises(InvalidInputError, match="cannot receive notifications"):
         make(connection=flags)
-    with pytest.raises(InvalidInputError, match="which addresses"):
+    with pytest.raises(InvalidInputError, match="at least one recipient"):
         make(connection=mail)
-    with pytest.raises(InvalidInputError, match="not a mail address"):
+    with pytest.raises(InvalidInputError, match="not a valid email address"):
         make(connection=mail, recipients=["a@b.example\nBcc: all@b.example"])
-    with pytest.raises(ApplicationError, match="already"):
+    with pytest.raises(ApplicationError, match="already exists"):
         make(connection=mail, recipients=["a@b.example"], name="Agencies")
+    # Deleting a rule frees its name.
     retire_route(agencies, by=amy)
     make(connection=mail, recipients=["a@b.example"], name="Agencies")
 
@@ -203,7 +229,8 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
     assert browser.post(path, {**fields, "name": ""}).status_code == 422
     assert browser.post(path, fields).status_code == 302
     assert "Partners" in browser.get(path).content.decode()
-    update = post_update(incident, by=ian, audience="stakeholder", text="We look into it.")
+    # A manual rule sends nothing until someone clicks its button.
+    update = post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     messages = reverse("communications:sent", args=[incident.pk])
     browser = browser_for(ian)
     assert "Send to Partners" in browser.get(messages).content.decode()
@@ -211,7 +238,7 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
     assert browser.post(reverse("communications:send", args=[incident.pk, update.pk, route.pk])).status_code == 302
     html = browser.get(messages).content.decode()
     assert "Send to Partners" not in html
-    assert "on its way" in html
+    assert "</svg>pending" in html
     assert browser_for(stella).get(messages).status_code == 403
 
 
@@ -230,14 +257,14 @@ def test_client_route_gets_latest_update_once_client_is_affected(incident, ian, 
     (kestrel,) = set_clients(environment.organisation, by=amy, names=["Kestrel"])
     fields = {"name": "Kestrel", "audience": "stakeholder", "recipients": ["k@kestrel.example"], "client": kestrel}
     route = create_route(environment.organisation, by=amy, connection=make_connection("resend"), **fields)
-    post_update(incident, by=ian, audience="stakeholder", text="We look into it.")
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     assert list_notice_texts(route) == []
     mark_affected(incident, by=ian, clients=[kestrel])
-    assert ["We look into it." in text for text in list_notice_texts(route)] == [True]
+    assert ["Some pages fail to load." in text for text in list_notice_texts(route)] == [True]
 
 
 def test_channel_list_describes_what_each_receives(incident, agencies, amy, browser_for):
     content_by_channel = {entry.name: entry.carries for entry in get_channel_inventory(amy)}
     assert any("approval requests" in description for description in content_by_channel["#incidents"])
-    assert content_by_channel["a@agency.example, b@agency.example"] == ["what stakeholders are told, for Agencies"]
+    assert content_by_channel["a@agency.example, b@agency.example"] == ["stakeholder updates for Agencies"]
     assert "#incidents" in browser_for(amy).get("/routes/").content.decode()

@@ -49,10 +49,12 @@ def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, ma
     for email in (ADA, BO, UNKNOWN_RECIPIENT):
         subscriptions.confirm(subscriptions.request_subscription(organisation, email))
     Notification.objects.all().delete()
+    # The server defers Bo's email and permanently rejects UNKNOWN_RECIPIENT.
     server.answers[b"<bo"] = "451 come back later"
-    post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="We look into it.")
+    post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Some pages fail to load.")
     delivery.deliver_due()
     assert [email["To"] for email in server.mails] == [ADA]
+    # The retry reaches Bo without emailing Ada again.
     del server.answers[b"<bo"]
     Notification.objects.update(next_attempt_at="2020-01-01T00:00Z")
     delivery.deliver_due()
@@ -66,7 +68,9 @@ def test_route_emails_its_recipients(environment, mail, server, amy, ian):
     create_route(
         environment.organisation, by=amy, name="Agencies", audience="stakeholder", connection=mail, recipients=[ADA]
     )
-    post_update(IncidentFactory(environment=environment), by=ian, audience="stakeholder", text="We look into it.")
+    post_update(
+        IncidentFactory(environment=environment), by=ian, audience="stakeholder", text="Some pages fail to load."
+    )
     delivery.deliver_due()
     (email,) = server.mails
-    assert "We look into it." in email.get_content()
+    assert "Some pages fail to load." in email.get_content()

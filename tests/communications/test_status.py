@@ -46,7 +46,7 @@ def get_phase_states(incident):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_phases_follow_the_incident(incident, ian):
+def test_phases_follow_incident_state(incident, ian):
     assert get_phase_states(incident)["investigating"] == "current"
     lifecycle.identify(incident, by=ian)
     lifecycle.start_recovery(incident)
@@ -63,6 +63,7 @@ def test_the_phases_follow_the_incident(incident, ian):
 
 @pytest.mark.django_db(transaction=True)
 def test_status_page_never_leaks_internal_data(browser_for, ian, stella, incident, environment):
+    # Put "canary" in every internal field, then check that no stakeholder page shows it.
     incident.summary = "canary-summary"
     incident.save()
     suspect = create_live_deployment(
@@ -83,10 +84,10 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
         for kind in (runs.APPROVED, runs.RUN_STARTED):
             record_event(kind, incident, by=ian, incident=incident, title="canary-run")
     assert [mark["label"] for mark in build_status(reload_incident(incident)).chart.marks] == [
-        "Updated",
-        "Noticed",
+        "Deployed",
+        "Detected",
         "Rollback approved",
-        "Going back",
+        "Rolling back",
     ]
     lifecycle.halt_recovery(incident, reason="canary-halt")
     lifecycle.resolve(incident, by=ian, note="canary-resolution")
@@ -106,23 +107,23 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
 
 
 def test_live_fragment_matches_initial_page(browser_for, ian, stella, incident):
-    post_update(incident, by=ian, audience="public", text="We are looking.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     full_page = browser_for(ian).get(incident.status_url).content.decode()
     live_response = browser_for(stella).get(reverse("communications:status_now", args=[incident.pk])).content.decode()
     fragment = live_response[live_response.index('<div id="status"') : live_response.index("</hx-partial>")]
-    for line in ("We are looking.", 'data-phase="investigating"', "Next update by"):
+    for line in ("Links fail.", 'data-phase="investigating"', "Next update by"):
         assert line in full_page
         assert line in fragment
     assert "csrf" not in live_response
 
 
 def test_overdue_update_is_flagged(browser_for, stella, ian, incident):
-    post_update(incident, by=ian, audience="public", text="We are looking.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     Incident.objects.filter(pk=incident.pk).update(next_update_at=timezone.now() - timedelta(minutes=2))
-    assert "The next update is overdue" in browser_for(stella).get(incident.status_url).content.decode()
+    assert "Update overdue" in browser_for(stella).get(incident.status_url).content.decode()
 
 
-def test_both_orders_are_offered_and_the_page_refreshes_without_scripts(browser_for, stella, ian, incident):
+def test_page_supports_both_sort_orders_and_refreshes_without_javascript(browser_for, stella, ian, incident):
     for text in ("First words", "Second words"):
         post_update(incident, by=ian, audience="public", text=text)
     newest_first = browser_for(stella).get(incident.status_url).content.decode()
@@ -140,12 +141,12 @@ def test_other_organisation_gets_404(browser_for, mallory, incident):
 def test_update_form_offers_templates_and_posts_update(browser_for, ian, stella, incident):
     path = reverse("communications:create_update", args=[incident.pk])
     browser = browser_for(ian)
-    assert "Ready texts" in browser.get(path).content.decode()
+    assert "Templates" in browser.get(path).content.decode()
     response = browser.post(
-        path, {"audience": "stakeholder", "text": "We look.\r\nSoon more.", "next_update_minutes": "15"}
+        path, {"audience": "stakeholder", "text": "Links fail.\r\nMore soon.", "next_update_minutes": "15"}
     )
     assert response.url == incident.get_absolute_url()
-    assert "We look.<br>Soon more." in browser.get(incident.status_url).content.decode()
+    assert "Links fail.<br>More soon." in browser.get(incident.status_url).content.decode()
     assert browser.post(path, {"audience": "nobody", "text": ""}).status_code == 422
     assert browser_for(stella).post(path, {"audience": "public", "text": "x"}).status_code == 403
 

@@ -20,8 +20,8 @@ MODULES = [
     "apps/communications/updates/incident_status.py",
     "apps/communications/subscribers/email_texts.py",
 ]
-ALLOWED_WORDS = {"from", "until", "since", "by", "status"}  # what joins a time or a name to its sentence
-FAILURE_HINT = "Write it in apps/communications/status_words.py, and {{ labels.ITS_NAME }} here."
+ALLOWED_WORDS = {"from", "until", "since", "by", "status"}  # connecting words around times and names
+FAILURE_HINT = "Define the text in apps/communications/status_words.py and use {{ labels.CONSTANT_NAME }} here."
 
 
 @pytest.mark.parametrize("name", TEMPLATES)

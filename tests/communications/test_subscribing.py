@@ -60,9 +60,9 @@ def create_subscriptions(organisation, *addresses, **kwargs):
     ]
 
 
-def list_emails(outside, to=ADA):
+def list_emails(simulators, to=ADA):
     """Return the emails sent to a recipient, oldest first."""
-    stored_emails = outside.state("resend")["mails"].values()
+    stored_emails = simulators.state("resend")["mails"].values()
     return [email["sent"] for email in stored_emails if email["sent"]["to"] == [to]]
 
 
@@ -77,14 +77,16 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
     assert 'href="/status/motion/mails/"' in client.get("/status/motion/").content.decode()
     response = client.post(SUBSCRIBE_URL, {"address": " Ada@agency.example "})
     assert "Check your email" in response.content.decode()
-    post_update(incident, by=ian, audience="public", text="Before she agreed.")
+    # Before confirming, Ada gets only the confirmation email.
+    post_update(incident, by=ian, audience="public", text="Posted before confirmation.")
     deliver()
     (confirmation_email,) = list_emails(provider_simulators)
     page = re.search(r"https://\S+(/subscriptions/\S+)", confirmation_email["text"])[1]
-    assert "confirm within a day" in confirmation_email["text"]
-    assert "Yes, mail me" in client.get(page).content.decode()
+    assert "Confirm your subscription within 24 hours" in confirmation_email["text"]
+    assert "Confirm subscription" in client.get(page).content.decode()
     assert not Subscription.objects.exclude(confirmed_at=None).exists()  # GET does not confirm
     assert client.post(f"{page}/agreement").url == f"{page}?kept"
+    # After confirming, she gets updates.
     post_update(incident, by=ian, audience="public", text="Some links fail.", next_update_minutes=15)
     deliver()
     update_email = list_emails(provider_simulators)[-1]
@@ -93,7 +95,8 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
         assert fragment in update_email["text"]
     assert update_email["headers"]["List-Unsubscribe-Post"] == "List-Unsubscribe=One-Click"
     assert update_email["headers"]["List-Unsubscribe"].endswith(f"{page}>")
-    assert "You get no more" in client.post(page, {"List-Unsubscribe": "One-Click"}).content.decode()
+    # One-click unsubscribe (RFC 8058) deletes her address.
+    assert "You have been unsubscribed" in client.post(page, {"List-Unsubscribe": "One-Click"}).content.decode()
     assert client.post(page).status_code == 200  # email clients may POST twice
     assert not Subscription.objects.exists()
     assert not Notification.objects.exclude(recipients=[]).exists(), "addresses are kept in subscriptions only"
@@ -105,7 +108,7 @@ def test_subscribe_page_hides_incident_title_until_public_update(client, organis
     url = f"{SUBSCRIBE_URL}?incident={public_incident['id']}"
     assert client.get(url).status_code == client.post(url, {"address": ADA}).status_code == 404
     assert not Subscription.objects.exists()
-    post_update(incident, by=ian, audience="public", text="We look into it.")
+    post_update(incident, by=ian, audience="public", text="Some pages fail to load.")
     assert incident.title in client.get(url).content.decode()
 
 
@@ -116,12 +119,13 @@ def test_subscriber_gets_selected_components_and_resolution_of_notified_incident
     portal, api = Component.objects.order_by("pk")
     (ada,) = create_subscriptions(organisation, ADA)
     subscriptions.confirm(ada, [portal.pk])
-    elsewhere = IncidentFactory(environment=api_environment, title="The API is slow")
-    post_update(elsewhere, by=ian, audience="public", text="Not for Ada.")
+    api_incident = IncidentFactory(environment=api_environment, title="The API is slow")
+    post_update(api_incident, by=ian, audience="public", text="Not for Ada.")
     post_update(incident, by=ian, audience="stakeholder", text="For partners only.")
-    post_update(incident, by=ian, audience="public", text="We look into it.")
+    post_update(incident, by=ian, audience="public", text="Some pages fail to load.")
     deliver()
-    assert ["We look into it." in email["text"] for email in list_emails(provider_simulators)[1:]] == [True]
+    assert ["Some pages fail to load." in email["text"] for email in list_emails(provider_simulators)[1:]] == [True]
+    # Ada was notified of this incident, so she gets its resolution even after she deselects it and the page closes.
     subscriptions.confirm(ada, [api.pk])
     public_page.configure(
         organisation,
@@ -161,7 +165,7 @@ def test_undeliverable_email_does_not_block_other_subscribers(organisation, inci
     create_subscriptions(organisation, ADA, "bo@agency.example", "cy@agency.example")
     Notification.objects.all().delete()
     Subscription.objects.filter(email="bo@agency.example").update(email="bo agency")
-    post_update(incident, by=ian, audience="public", text="We look into it.")
+    post_update(incident, by=ian, audience="public", text="Some pages fail to load.")
     deliver()
     deliver()
     assert len(list_emails(provider_simulators)) == len(list_emails(provider_simulators, "cy@agency.example")) == 1
@@ -176,12 +180,13 @@ def test_bounce_pauses_subscription_until_reconfirmed(organisation, mail):
         hook_received.send(None, connection=mail, delivery="1", event=event, payload={"data": {"to": [to]}})
     ada.refresh_from_db()
     bo.refresh_from_db()
-    assert (ada.state, bo.state) == ("paused", "heard")
+    assert (ada.state, bo.state) == ("paused", "heard")  # "heard" means active
     assert subscriptions.confirm(ada).state == "heard"
 
 
 @pytest.mark.django_db
 def test_subscription_requests_are_rate_limited(client, organisation, monkeypatch):
+    # Limit per IP address.
     monkeypatch.setattr(subscriptions, "MAX_PER_IP", 3)
     statuses = [client.post(SUBSCRIBE_URL, {"address": f"a{number}@x.example"}).status_code for number in range(5)]
     assert statuses == [200, 200, 200, 429, 429]
@@ -189,8 +194,10 @@ def test_subscription_requests_are_rate_limited(client, organisation, monkeypatc
     assert "Try again in an hour" in html
     assert "typed@x.example" in html  # input is preserved
     assert Subscription.objects.count() == 3
+    # Repeating a request sends no second confirmation email.
     subscriptions.request_subscription(organisation, "a0@x.example")
     assert Notification.objects.filter(recipients=["a0@x.example"]).count() == 1
+    # Limit per email address.
     for _ in range(subscriptions.MAX_PER_EMAIL):
         Subscription.objects.create(
             organisation=organisation,
@@ -198,10 +205,11 @@ def test_subscription_requests_are_rate_limited(client, organisation, monkeypatc
             incident=IncidentFactory(environment=Component.objects.first().environment),
             requested_at=timezone.now(),
         )
-    with pytest.raises(RateLimitError, match="several times"):
+    with pytest.raises(RateLimitError, match="for this email address"):
         subscriptions.request_subscription(organisation, ADA)
+    # Limit on unconfirmed subscriptions.
     monkeypatch.setattr(subscriptions, "MAX_UNCONFIRMED", 3)
-    with pytest.raises(RateLimitError, match="Very many"):
+    with pytest.raises(RateLimitError, match="Too many subscription requests right now"):
         subscriptions.request_subscription(organisation, "new@x.example")
 
 
@@ -221,12 +229,12 @@ def test_invalid_email_is_rejected_with_message(client, organisation, address):
 
 @pytest.mark.django_db
 def test_unconfirmed_subscriptions_are_purged(organisation, incident):
-    silent = subscriptions.request_subscription(organisation, "silent@x.example")
+    unconfirmed = subscriptions.request_subscription(organisation, "silent@x.example")
     (ada,) = create_subscriptions(organisation, ADA)
     Subscription.objects.update(requested_at=timezone.now() - timedelta(days=2))
     assert subscriptions.delete_expired() == 1
     assert list(Subscription.objects.all()) == [ada]
-    assert silent.state == "waiting"
+    assert unconfirmed.state == "waiting"
 
 
 @pytest.mark.django_db
@@ -235,15 +243,15 @@ def test_resubscribing_does_not_modify_existing_subscription(organisation):
     Subscription.objects.update(requested_at=timezone.now() - timedelta(hours=1))
     subscription = subscriptions.request_subscription(organisation, ADA, parts=[Component.objects.first().pk])
     assert (subscription.pk, subscription.state, subscription.components.count()) == (ada.pk, "heard", 0)
-    assert "You already get status emails" in Notification.objects.order_by("created_at").last().subject
+    assert "You are already subscribed" in Notification.objects.order_by("created_at").last().subject
 
 
 @pytest.mark.django_db
 def test_subscribing_requires_email_connection(client, organisation, environment, amy):
     public_page.configure(organisation, by=amy, open=True, intro="", names={environment.pk: "The portal"})
     assert SUBSCRIBE_URL not in client.get("/status/motion/").content.decode()
-    assert "sends no mails" in client.get(SUBSCRIBE_URL).content.decode()
-    with pytest.raises(ApplicationError, match="sends no mails"):
+    assert "Email subscriptions are not enabled" in client.get(SUBSCRIBE_URL).content.decode()
+    with pytest.raises(ApplicationError, match="Email subscriptions are not enabled"):
         subscriptions.request_subscription(organisation, ADA)
 
 
@@ -262,10 +270,10 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     path = reverse("communications:subscribers")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
-    assert "2 addresses get" in browser.get(path).content.decode()
+    assert "2 active subscribers" in browser.get(path).content.decode()
     assert "=bo@" not in browser.get(path, {"find": "ADA"}).content.decode()
     csv_text = browser.get(path, {"format": "csv"}).content.decode()
-    assert f"{ADA},everything,heard," in csv_text
+    assert f"{ADA},all components,heard," in csv_text
     assert "'=bo@agency.example" in csv_text  # prevents CSV formula injection
     ada = Subscription.objects.get(email=ADA)
     assert browser.post(reverse("communications:erasure", args=[ada.pk])).status_code == 302

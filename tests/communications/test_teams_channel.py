@@ -23,7 +23,7 @@ __all__ = ["ian"]
 
 @pytest.fixture
 def teams(db, provider_simulators, request):
-    """The connection of the channel, by a workflow unless a test asks for an app."""
+    """A Teams connection. It uses a workflow unless the test passes app credentials."""
     credentials = {**provider_simulators.account("teams")["credentials"], **getattr(request, "param", {})}
     organisation = OrganisationFactory(slug="motion")
     return ConnectionFactory(
@@ -67,11 +67,11 @@ def test_workflow_posts_approval_request_and_updates_with_mentions(provider_simu
     request_approval(incident, environment, ian)
     post_update(incident, by=ian, audience="internal", text="Ask @founder, please", channel="#incidents")
     deliver()
-    head, call, update = (message["card"] for message in list_messages(provider_simulators))
-    assert "Investigating" in json.dumps(head)
-    assert call["msteams"]["entities"][0]["mentioned"] == {"id": mia.email, "name": "Mia Castellano"}
-    assert call["actions"][0]["url"].endswith("/r/")
-    assert update["msteams"]["entities"][0]["mentioned"]["id"] == mia.email
+    root_card, request_card, update_card = (message["card"] for message in list_messages(provider_simulators))
+    assert "Investigating" in json.dumps(root_card)
+    assert request_card["msteams"]["entities"][0]["mentioned"] == {"id": mia.email, "name": "Mia Castellano"}
+    assert request_card["actions"][0]["url"].endswith("/r/")
+    assert update_card["msteams"]["entities"][0]["mentioned"]["id"] == mia.email
     assert set(Notification.objects.filter(person=None).values_list("state", flat=True)) == {"delivered"}
 
 
@@ -83,13 +83,17 @@ def test_app_uses_one_thread_and_edits_its_messages(provider_simulators, environ
     lifecycle.identify(incident, by=ian)
     questions.void(approval_request, by=ian, reason="not needed")
     deliver()
-    head, call = list_messages(provider_simulators)
-    assert (call["thread"], head["edited"], call["edited"]) == (head["id"], True, True)
-    assert "Identified" in json.dumps(head["card"])
-    assert "Withdrawn" in json.dumps(call["card"])
+    root_message, request_message = list_messages(provider_simulators)
+    assert (request_message["thread"], root_message["edited"], request_message["edited"]) == (
+        root_message["id"],
+        True,
+        True,
+    )
+    assert "Identified" in json.dumps(root_message["card"])
+    assert "Withdrawn" in json.dumps(request_message["card"])
 
 
 def test_group_mentions_cannot_be_configured_for_teams(teams):
     ada = PersonFactory(organisation=teams.organisation, roles=["admin"])
-    with pytest.raises(InvalidInputError, match="No groups can be called"):
+    with pytest.raises(InvalidInputError, match="does not support group mentions"):
         set_groups(teams, by=ada, groups={"founder": "S0614TZR7"})

@@ -17,11 +17,14 @@ from apps.timeline.models import Event
 
 
 def test_update_is_logged_for_audience_and_sets_next_deadline(incident, ian):
-    post_update(incident, by=ian, audience="stakeholder", text="We are looking.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="stakeholder", text="Links fail.", next_update_minutes=15)
     incident.refresh_from_db()
     assert timedelta(minutes=14) < incident.next_update_at - timezone.now() <= timedelta(minutes=15)
     event = Event.objects.get(kind="update.posted")
-    assert (event.visibility, event.text) == ("stakeholder", "Ian Commander told stakeholders: We are looking.")
+    assert (event.visibility, event.text) == (
+        "stakeholder",
+        "Ian Commander posted an update for stakeholders: Links fail.",
+    )
     assert [deadline.title for deadline in list_due_items(incident.organisation_id)] == [
         f"Next update: {incident.title}"
     ]
@@ -40,10 +43,10 @@ def test_only_external_update_clears_next_update_deadline(incident, ian):
 def test_internal_update_does_not_move_customer_deadline(incident, ian):
     post_update(incident, by=ian, audience="public", text="One", next_update_minutes=5)
     incident.refresh_from_db()
-    promised_to_customers = incident.next_update_at
+    public_deadline = incident.next_update_at
     post_update(incident, by=ian, audience="internal", text="Two", next_update_minutes=15)
     incident.refresh_from_db()
-    assert incident.next_update_at == promised_to_customers
+    assert incident.next_update_at == public_deadline
 
 
 def test_double_submit_creates_one_update(incident, ian):
@@ -81,7 +84,7 @@ def test_invalid_update_reports_field(incident, ian, overrides, field):
 
 def test_resolved_incident_rejects_next_update_deadline(incident, ian):
     incidents.resolve(incident, by=ian)
-    with pytest.raises(InvalidInputError, match="no next update is due"):
+    with pytest.raises(InvalidInputError, match="cannot be scheduled for a resolved incident"):
         post_update(incident, by=ian, audience="public", text="One", next_update_minutes=15)
     assert post_update(incident, by=ian, audience="public", text="One").phase == "resolved"
 

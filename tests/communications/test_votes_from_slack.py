@@ -20,8 +20,14 @@ from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.chat import ChatInteraction
 from tests.accounts.factories import PersonFactory
-from tests.communications.workspace import MIA, Workspace, deliver, extract_path, list_button_actions
-from tests.communications.workspace import get_text_with_urls as told_in
+from tests.communications.workspace import (
+    MIA,
+    Workspace,
+    deliver,
+    extract_path,
+    get_text_with_urls,
+    list_button_actions,
+)
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
@@ -65,41 +71,45 @@ def test_user_links_slack_account_then_votes_by_button(slack, staging, request_a
     settings.BASE_URL = "http://portal.example"
     approval_request = request_approval(staging)
     deliver()
-    vote_message = slack.find_message("Waiting for approval")
+    vote_message = slack.find_message("Pending approval")
     assert list_button_actions(vote_message) == ["approve", "reject"]
+    # A click from an unlinked account only returns a link.
     assert slack.send(slack.press(vote_message, "approve", MIA)).status_code == 200
     deliver()
     assert "not linked to the portal" in slack.get_latest_ephemeral()
     assert not Vote.objects.exists()
 
+    # Mia opens the link and links her account.
     browser, path = browser_for(mia), extract_path(slack.get_latest_ephemeral())
     html = browser.get(path).content.decode()
     assert "mia.castellano@motion-mavericks.example" in html
-    assert browser.post(path).status_code == 422, "another address: she has to say that she pressed it"
+    assert browser.post(path).status_code == 422, "the email addresses differ, so she must confirm the account"
     assert browser.post(path, {"mine": "on"}).status_code == 302
     assert MIA in browser.get(reverse("accounts:profile")).content.decode()
 
+    # Now the click counts, once, even if Slack delivers it twice.
     payload = slack.press(vote_message, "approve", MIA)
     assert slack.send(payload).content == slack.send(payload).content == b""
     deliver()
     assert slack.get_latest_ephemeral() == "You approved: Roll back trial"
-    assert "counts as Mia Castellano" in slack.find_message("counts as", MIA)["text"]
+    assert "now linked to Mia Castellano" in slack.find_message("now linked to", MIA)["text"]
     vote = Vote.objects.get()
     assert (vote.person, vote.decision, vote.role) == (mia, "approve", "founder")
     assert ApprovalRequest.objects.get(pk=approval_request.pk).state == "granted"
 
+    # The original message shows the outcome.
     updated_message = next(message for message in slack.list_messages() if message["ts"] == vote_message["ts"])
     assert list_button_actions(updated_message) == []
     assert "Approved by" in json.dumps(updated_message["blocks"])
     assert len([message for message in slack.list_messages() if "Roll back trial" in json.dumps(message)]) == 1, (
-        "changed, not said again"
+        "the message is edited, not posted again"
     )
 
 
 def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approval, mia, linked_account, ian):
     approval_request = request_approval(staging)
     deliver()
-    vote_message = slack.find_message("Waiting for approval")
+    vote_message = slack.find_message("Pending approval")
 
     def press_approve(**overrides):
         payload = slack.press(vote_message, "approve", MIA)
@@ -108,17 +118,21 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
         deliver()
         return slack.get_latest_ephemeral()
 
+    # A stale content hash, a malformed ID and an unknown ID.
     assert "The plan changed" in press_approve(value=f"{approval_request.pk}:{'0' * 64}")
     assert "no longer exists" in press_approve(value="1:2")
     assert "no longer exists" in press_approve(value=f"{ian.pk}:{approval_request.content_hash}")
+    # Missing two-factor authentication.
     Organisation.objects.update(mfa_required_since=timezone.now())
-    assert "you have none" in press_approve()
+    assert "requires two-factor authentication" in press_approve()
     Organisation.objects.update(mfa_required_since=None)
+    # Missing role.
     for role in mia.roles.all():
         lifecycle.revoke_role(mia, role, by=SYSTEM)
-    assert "hold none of these roles" in press_approve()
+    assert "You do not have a required role" in press_approve()
+    # A closed request, then Mia's own request.
     questions.void(approval_request, by=ian, reason="enough")
-    assert "closed: withdrawn" in press_approve()
+    assert "closed (withdrawn)" in press_approve()
     own_request = request_approval(staging, by=mia)
     assert "You cannot approve your own request" in press_approve(value=f"{own_request.pk}:{own_request.content_hash}")
     assert not Vote.objects.exists()
@@ -132,13 +146,13 @@ def test_high_risk_requests_cannot_be_approved_from_slack(
     target_environment = overrides.pop("environment", staging) or environment
     approval_request = request_approval(target_environment, **overrides)
     deliver()
-    vote_message = slack.find_message("Waiting for approval")
+    vote_message = slack.find_message("Pending approval")
     assert list_button_actions(vote_message) == []
     payload = slack.press(vote_message, "read", MIA)
     payload["actions"][0].update(action_id="approve", value=f"{approval_request.pk}:{approval_request.content_hash}")
     slack.send(payload)
     deliver()
-    assert "own page. Nothing was counted" in slack.get_latest_ephemeral()
+    assert "in the portal. Your decision was not recorded" in slack.get_latest_ephemeral()
     assert not Vote.objects.exists()
 
 
@@ -147,10 +161,12 @@ def test_forged_stale_and_foreign_presses_are_ignored(
 ):
     request_approval(staging)
     deliver()
-    payload = slack.press(slack.find_message("Waiting for approval"), "approve", MIA)
+    payload = slack.press(slack.find_message("Pending approval"), "approve", MIA)
+    # A wrong signing secret, and timestamps outside the five-minute window.
     assert slack.send(payload, secret="another").status_code == 401
     assert slack.send(payload, age=301).status_code == 401
     assert slack.send(payload, age=-600).status_code == 401
+    # The same user ID in another workspace.
     slack.send({**payload, "trigger_id": "1", "user": {**payload["user"], "team_id": "TELSEWHERE"}})
     credentials = {"bot_token": "xoxb-1", "signing_secret": "of-an-administrator"}
     other_connection = ConnectionFactory(
@@ -162,10 +178,10 @@ def test_forged_stale_and_foreign_presses_are_ignored(
         .status_code
         == 200
     )
-    assert not Vote.objects.exists(), "whoever makes a connection of their own cannot answer for others"
+    assert not Vote.objects.exists(), "an account link must not apply to another connection"
     replace_credentials(chat, by=SYSTEM, credentials=credentials)
     slack.send({**payload, "trigger_id": "3"}, secret="of-an-administrator")
-    assert not Vote.objects.exists(), "another secret is another chat"
+    assert not Vote.objects.exists(), "changing the signing secret invalidates account links"
 
 
 def test_link_token_is_single_use_and_tenant_scoped(slack, chat, mia, mallory, linked_account, api_client_for):
@@ -181,11 +197,13 @@ def test_link_token_is_single_use_and_tenant_scoped(slack, chat, mia, mallory, l
     api = api_client_for(mia, scopes=("read", "write", "approve"))
     (chat_account,) = api.get("/chat-accounts").json()["items"]
     assert api_client_for(mallory).get("/chat-accounts").json()["items"] == []
+    # Unlink the account, so that the slash command returns a new link token.
     accounts.unlink_account(linked_account, by=mia)
     payload = {**payload, "trigger_id": "another"}
     response_body = json.loads(slack.send(payload).content)
-    token = extract_path(told_in(response_body)).rstrip("/").rpartition("/")[2]
+    token = extract_path(get_text_with_urls(response_body)).rstrip("/").rpartition("/")[2]
     assert response_body["response_type"] == "ephemeral"
+    # The token is rejected in another organisation, works once, and cannot be altered.
     assert api_client_for(mallory, scopes=("approve",)).post("/chat-accounts", {"ticket": token}).status_code == 422
     assert api.post("/chat-accounts", {"ticket": token}).status_code == 201
     assert api.post("/chat-accounts", {"ticket": token}).status_code == 409
@@ -212,10 +230,11 @@ def test_admin_can_unlink_another_persons_chat_account(linked_account, mia, ian,
 
 def test_account_matches_any_workspace_id_and_links_to_one_person(linked_account, slack, chat, mia, ian):
     team, account = slack.state["team"]["id"], slack.user(MIA)
+    # "E1" is an Enterprise Grid ID. The account was linked under the ID of its workspace.
     action = ChatInteraction("E1", account, "mia", "C1", teams=(team,))
     assert accounts.find_linked_person(chat, action) == mia
     token = extract_path(accounts.build_link_url(chat, action)).rstrip("/").rpartition("/")[2]
-    with pytest.raises(ApplicationError, match="somebody else"):
+    with pytest.raises(ApplicationError, match="already linked to another user"):
         accounts.link_account(accounts.parse_link_token(token, ian.organisation_id), by=ian)
     accounts.link_account(accounts.parse_link_token(token, mia.organisation_id), by=mia)
     assert [chat_account.team for chat_account in accounts.get_active_accounts(chat)] == ["E1"]

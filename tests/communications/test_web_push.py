@@ -31,7 +31,7 @@ def test_encryption_matches_rfc_8291_example() -> None:
 
 def test_oversized_payload_is_rejected() -> None:
     assert len(web_push.encrypt(b"x" * web_push.MAX_PLAINTEXT_BYTES, RECEIVER_PUBLIC_KEY, SECRET)) == 4096
-    with pytest.raises(ValueError, match="at most"):
+    with pytest.raises(ValueError, match="must not exceed"):
         web_push.encrypt(b"x" * (web_push.MAX_PLAINTEXT_BYTES + 1), RECEIVER_PUBLIC_KEY, SECRET)
 
 
@@ -42,5 +42,6 @@ def test_vapid_signature_names_audience_and_verifies_with_public_key() -> None:
     token, key = header.removeprefix("vapid t=").split(", k=")
     public_key = ec.EllipticCurvePublicKey.from_encoded_point(web_push.CURVE, web_push.b64url_decode(key))
     claims = jwt.decode(token, public_key, algorithms=["ES256"], audience="https://push.example")
+    # The token expires 12 hours (43,200 seconds) after `now`.
     assert claims == {"aud": "https://push.example", "exp": 4_000_043_200, "sub": "mailto:ops@example.com"}
     assert key == web_push.b64url_encode(web_push.get_public_bytes(web_push.derive_signing_key("secret")))

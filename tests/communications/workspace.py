@@ -31,7 +31,7 @@ class Workspace:
 
     @property
     def state(self) -> dict[str, Any]:
-        """The workspace as Slack keeps it."""
+        """The simulator's state for this workspace."""
         workspace: dict[str, Any] = self.simulators.state("slack")["workspaces"][TEAM]
         return workspace
 
@@ -47,9 +47,8 @@ class Workspace:
 
     def find_message(self, text: str, channel: str = "incidents") -> dict[str, Any]:
         """Return the latest message that contains the text."""
-        return [message for message in self.list_messages(channel) if text in json.dumps(message, ensure_ascii=False)][
-            -1
-        ]
+        matches = [item for item in self.list_messages(channel) if text in json.dumps(item, ensure_ascii=False)]
+        return matches[-1]
 
     def user(self, name: str) -> str:
         """Return the Slack user ID for a name, or "" if unknown."""
@@ -82,13 +81,13 @@ class Workspace:
 
 
 def list_button_actions(message: dict[str, Any]) -> list[str]:
-    """Return the actions that can be pressed under a message."""
+    """Return the action IDs of a message's buttons, excluding link buttons."""
     rows = [block["elements"] for block in message["blocks"] if block["type"] == "actions"]
     return [element["action_id"] for row in rows for element in row if not element.get("url")]
 
 
 def get_text_with_urls(message: dict[str, Any]) -> str:
-    """Return the text of a message, and where its buttons lead."""
+    """Return a message's text followed by the URLs of its link buttons."""
     rows = [block["elements"] for block in message["blocks"] if block["type"] == "actions"]
     return " ".join([message["text"], *(element["url"] for row in rows for element in row if element.get("url"))])
 

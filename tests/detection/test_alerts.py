@@ -118,7 +118,7 @@ def environment(db: None) -> Any:
 
 @pytest.fixture
 def source(environment: Any) -> Connection:
-    """An Alertmanager of the organisation, and a rule that its critical alerts are a P1."""
+    """An Alertmanager connection, with a rule that declares a P1 for its critical alerts."""
     connection = ConnectionFactory(
         organisation=environment.organisation,
         provider="alertmanager",
@@ -149,7 +149,7 @@ def post_alert(
         "fingerprint": key,
         "status": status,
         "startsAt": f"2026-08-18T{start_time}:00Z",
-        "annotations": {"summary": "Much fails"},
+        "annotations": {"summary": "High error rate"},
         "labels": {"severity": "critical", **labels},
     }
     body = json.dumps({"groupKey": key, "status": status, "alerts": [alert]}).encode()
@@ -157,6 +157,7 @@ def post_alert(
 
 
 def test_first_alert_declares_incident_and_later_alerts_join_it(environment: Any, source: Connection) -> None:
+    # The first alert, a duplicate, a warning that matches no rule, and a second critical alert.
     assert [
         post_alert(source),
         post_alert(source),
@@ -164,18 +165,18 @@ def test_first_alert_declares_incident_and_later_alerts_join_it(environment: Any
         post_alert(source, "f3"),
     ] == [200] * 4
     incident = Incident.objects.get()
-    assert (incident.title, incident.severity, incident.environment) == ("Much fails", "P1", environment)
+    assert (incident.title, incident.severity, incident.environment) == ("High error rate", "P1", environment)
     assert incident.detected
     assert incident.declared_by is None
     assert set(Alert.objects.values_list("key", flat=True)) == {"f1", "f3"}
     assert post_alert(source, status="resolved") == 200
     incident.refresh_from_db()
-    assert incident.state == "investigating", "only people say that all is well"
+    assert incident.state == "investigating", "a resolved alert must not resolve the incident"
     kinds = list(Event.objects.for_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
     assert kinds == ["incident.declared", "alarm.raised", "alert.told", "alert.told", "alert.ended"]
 
 
-def test_severer_alert_escalates_incident_and_alert_after_resolution_opens_new_one(
+def test_more_severe_alert_escalates_incident_and_alert_after_resolution_opens_new_one(
     environment: Any, source: Connection
 ) -> None:
     ida = PersonFactory(organisation=environment.organisation, roles=["incident-commander"])
@@ -186,7 +187,7 @@ def test_severer_alert_escalates_incident_and_alert_after_resolution_opens_new_o
     assert (incident.severity, IncidentDetection.objects.get().severity) == ("P0", "P0")
     lifecycle.resolve(incident, by=ida)
     post_alert(source, start_time="04:00")
-    assert Incident.objects.count() == 1, "it began before somebody resolved it"
+    assert Incident.objects.count() == 1, "the alert started before the incident was resolved"
     assert Event.objects.filter(kind="alert.late", incident=incident).exists()
     receive_alert(source, "alertmanager", fires=True, minutes_ago=0)
     assert Incident.objects.count() == 2
@@ -196,7 +197,7 @@ def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: in
     """Deliver a provider's firing or resolved notification for the same alert."""
     fired_at = timezone.now() - timedelta(minutes=minutes_ago)
     timestamp, status = fired_at.isoformat(), "firing" if fires else "resolved"
-    grouped = {
+    alertmanager_alert = {
         "fingerprint": "f1",
         "status": status,
         "startsAt": timestamp if fires else "",
@@ -205,8 +206,8 @@ def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: in
     }
     metric_alert = {"id": "5", "date_started": timestamp, "date_closed": None if fires else timestamp}
     payloads: dict[str, dict[str, Any]] = {
-        "alertmanager": {"alerts": [grouped]},
-        "grafana": {"alerts": [grouped]},
+        "alertmanager": {"alerts": [alertmanager_alert]},
+        "grafana": {"alerts": [alertmanager_alert]},
         "datadog": DATADOG_PAYLOAD
         | {
             "transition": "Triggered" if fires else "Recovered",
@@ -237,11 +238,13 @@ def test_alerts_are_ordered_by_event_time_not_delivery_time(environment: Any, sl
     create_rule(environment, source)
     receive_alert(source, slug, fires=False, minutes_ago=5)
     receive_alert(source, slug, fires=True, minutes_ago=10)
-    assert not Incident.objects.exists(), "it was over before it was told"
+    assert not Incident.objects.exists(), "the alert had already resolved when it arrived"
     assert not IncidentDetection.objects.exists()
     receive_alert(source, slug, fires=True, minutes_ago=2)
     receive_alert(source, slug, fires=False, minutes_ago=4)
-    assert Alert.objects.get(incident=Incident.objects.get()).ended_at is None, "that end was of an earlier time"
+    assert Alert.objects.get(incident=Incident.objects.get()).ended_at is None, (
+        "the resolution predates the latest firing"
+    )
 
 
 def test_alert_without_matching_rule_is_ignored(environment: Any) -> None:
@@ -252,13 +255,13 @@ def test_alert_without_matching_rule_is_ignored(environment: Any) -> None:
         credentials={"webhook_secret": SECRET},
     )
     assert post_alert(other) == 200
-    retired = create_rule(environment, other)
-    alert_rules.retire_rule(retired, by=SYSTEM)
+    rule = create_rule(environment, other)
+    alert_rules.retire_rule(rule, by=SYSTEM)
     assert post_alert(other, start_time="04:00") == 200
     assert not Incident.objects.exists()
     assert not Alert.objects.exists()
     with pytest.raises(ForbiddenError):
-        alert_rules.retire_rule(retired, by=PersonFactory(organisation=environment.organisation, roles=["stakeholder"]))
+        alert_rules.retire_rule(rule, by=PersonFactory(organisation=environment.organisation, roles=["stakeholder"]))
 
 
 def test_concurrent_alerts_declare_one_incident(transactional_db: None) -> None:
@@ -270,6 +273,7 @@ def test_concurrent_alerts_declare_one_incident(transactional_db: None) -> None:
         credentials={"webhook_secret": SECRET},
     )
     create_rule(environment, source, severity="critical")
+    # Eight notifications for four distinct alerts.
     with race_pool(8) as pool:
         outcomes = pool.run_simultaneously(
             *(

@@ -31,10 +31,10 @@ from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
 SECRET = "a-secret-of-my-own"
 
 
-def pre_approve(stage: Any, watch: Watch) -> Any:
+def pre_approve(scenario: Any, watch: Watch) -> Any:
     """Request a pre-approval and approve it as the required approvers."""
-    pre_approval = pre_approvals.request_approval(watch, by=stage.rae, days=7, every_minutes=60)
-    for person in (stage.ava, stage.cleo):
+    pre_approval = pre_approvals.request_approval(watch, by=scenario.rae, days=7, every_minutes=60)
+    for person in (scenario.ava, scenario.cleo):
         lifecycle.vote(
             pre_approval.approval_request,
             by=person,
@@ -50,10 +50,10 @@ def poll_watch_now(watch: Watch) -> None:
     assert watch_polling.poll_due_watches() == 1
 
 
-def file_reports(stage: Any, times: int = 2) -> None:
+def file_reports(scenario: Any, times: int = 2) -> None:
     """File critical user reports."""
     for _ in range(times):
-        user_reports.create_report(stage.environment, by=stage.rae, critical=True)
+        user_reports.create_report(scenario.environment, by=scenario.rae, critical=True)
 
 
 def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watch: Watch) -> None:
@@ -73,6 +73,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     pre_approval = pre_approve(calm_scenario, watch)
     calm_scenario.outside.run_action("site", "rise", organisation="motion-mavericks", percent=30, since_minutes=3)
 
+    # The alert declares an incident and pages the on-call responder.
     notification = calm_scenario.outside.run_action(
         "alertmanager", "notification", organisation="motion-mavericks", secret=SECRET
     )
@@ -89,6 +90,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
     assert alert_paging.page_on_call() == 0
 
+    # User reports meet the trigger, and the pre-approved rollback runs without further approval.
     file_reports(calm_scenario)
     poll_watch_now(watch)
     rollback = Rollback.objects.get(incident=incident)
@@ -106,7 +108,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     assert [kind for kind in kinds if kind in expected] == expected
 
     poll_watch_now(watch)
-    assert Rollback.objects.count() == 1, "what is live now is not what the users reported"
+    assert Rollback.objects.count() == 1, "the reports concern the previous release"
     verdicts.set_verdict(incident, by=calm_scenario.rae, is_real=True)
     counts = verdicts.count_verdicts(calm_scenario.organisation.pk, incident.declared_at, database_now())
     assert (counts.real_alarms, counts.false_alarms, counts.false_percent) == (1, 0, 0.0)
@@ -114,20 +116,20 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
 
 def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -> None:
     raise_alarm(calm_scenario.environment, title="Slow", description="Alerts: some requests are slow", severity="P2")
-    assert alert_paging.page_on_call() == 1, "only the chat hears of it"
+    assert alert_paging.page_on_call() == 1, "a P2 notifies only the chat"
     IncidentDetection.objects.update(raised_at=database_now() - timedelta(hours=3))
-    raise_alarm(calm_scenario.environment, title="Down", description="Alerts: nothing answers", severity="P0")
+    raise_alarm(calm_scenario.environment, title="Down", description="Alerts: no responses", severity="P0")
     assert alert_paging.page_on_call() == 2
     page = Notification.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
     assert page.text.startswith("P0 ")
-    assert "nothing answers" in page.text
+    assert "no responses" in page.text
     assert alert_paging.page_on_call() == 0
 
 
 def test_without_pre_approval_rollback_is_proposed_once_and_awaits_votes(calm_scenario: Any, watch: Watch) -> None:
     file_reports(calm_scenario, times=1)
     poll_watch_now(watch)
-    assert not Rollback.objects.exists(), "one report is not too many"
+    assert not Rollback.objects.exists(), "one report does not exceed the threshold"
     file_reports(calm_scenario, times=1)
     poll_watch_now(watch)
     poll_watch_now(watch)
@@ -138,8 +140,8 @@ def test_without_pre_approval_rollback_is_proposed_once_and_awaits_votes(calm_sc
         calm_scenario.good,
     )
     proposed = Event.objects.get(kind="rollback.proposed")
-    assert proposed.actor_id is None, "nobody was awake, so the record names nobody"
-    assert "2 critical reports of users" in Event.objects.get(kind="watch.proposed").text
+    assert proposed.actor_id is None, "an automatic proposal has no actor in the audit log"
+    assert "2 critical user reports" in Event.objects.get(kind="watch.proposed").text
     assert calm_scenario.approve(rollback).state == "queued"
 
 
@@ -183,7 +185,7 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
     )
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now() - timedelta(hours=1))
     poll_watch_now(watch)
-    assert "20 % of requests from outside fail over 5 min; too many above 5" in get_health(environment).text
+    assert "20% of synthetic check requests failed in the last 5 min (threshold: 5)" in get_health(environment).text
     ProbeRound.objects.all().delete()
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now())
     assert get_health(environment).state == "unmeasured"

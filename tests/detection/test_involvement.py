@@ -33,10 +33,10 @@ from tests.detection.test_automatic_rollback import poll_watch_now, pre_approve
 SINGLE_APPROVER_PLAYBOOK = WATCHED_PLAYBOOK.replace("all_of: [founder, client-success-lead]", "any_of: [founder]")
 
 
-def report_and_get_rollback(stage: Any, watch: Watch, by: Any) -> Rollback:
+def report_and_get_rollback(scenario: Any, watch: Watch, by: Any) -> Rollback:
     """File two reports as one person and return the proposed rollback."""
     for _ in range(2):
-        user_reports.create_report(stage.environment, by=by, critical=True)
+        user_reports.create_report(scenario.environment, by=by, critical=True)
     poll_watch_now(watch)
     return Rollback.objects.get()
 
@@ -53,20 +53,22 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
         severity="P1",
     )
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
-    reason = "You reported it, so somebody else must approve."
+    reason = "You filed a user report, so another user must approve."
     assert reason in sign_in(calm_scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     path, body = f"/api/v1/rollbacks/{rollback.pk}/approvals", {"decision": "approve", "plan_hash": rollback.plan_hash}
     response = make_api_client(calm_scenario.ava).post(path, body, content_type="application/json")
     assert (response.status_code, response.json()["detail"]) == (403, reason)
     assert questions.list_awaiting_vote(calm_scenario.ava) == []
+    # The database enforces the same rule.
     with pytest.raises(DatabaseError, match="Only people who brought this about"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted")
     with pytest.raises(DatabaseError, match="keeps who brought it about"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(involved=[])
 
+    # An uninvolved founder can approve.
     other = PersonFactory(organisation=calm_scenario.organisation, name="Otto", roles=["founder"])
     page = sign_in(other).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Ava reported it. Somebody else must approve too, unless Rae plans it again." in page
+    assert "Ava filed a user report. Another user must also approve, unless Rae creates a new plan." in page
     approve(rollback, other)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
@@ -97,7 +99,7 @@ def test_approvers_cannot_all_be_reporters(calm_scenario: Any, watch: Watch) -> 
     user_reports.create_report(calm_scenario.environment, by=calm_scenario.cleo, critical=True)
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
     approve(rollback, calm_scenario.cleo)
-    with pytest.raises(ForbiddenError, match="You reported it"):
+    with pytest.raises(ForbiddenError, match="You filed a user report"):
         approve(rollback, calm_scenario.ava)
 
 
@@ -109,24 +111,29 @@ def test_changing_signal_source_or_publishing_alone_counts_as_involvement(calm_s
     playbooks.publish(draft, by=admin, comment="Shorter")
     trigger_state = TriggerState("It fails", database_now())
 
-    def causes(trigger: Trigger) -> dict[str, str]:
+    def find_causes(trigger: Trigger) -> dict[str, str]:
         current_watch = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
         return conflict_of_interest.find_involved_people(current_watch, trigger, trigger_state)
 
-    fails = Trigger(signal="health_check_failures", above=2)
-    rae = {str(calm_scenario.rae.pk): "turned on its automatic proposal"}
-    assert causes(fails) == {str(admin.pk): "published its playbook alone"} | rae
+    probe_trigger = Trigger(signal="health_check_failures", above=2)
+    assert find_causes(probe_trigger) == {
+        str(admin.pk): "published the playbook without review",
+        str(calm_scenario.rae.pk): "enabled automatic proposals",
+    }
+
+    # Ava changes the probed URL and Cleo a connection. Each is involved only in triggers that read that source.
     ava, cleo = (PersonFactory(organisation=calm_scenario.organisation, roles=["admin"]) for _ in range(2))
     deployments.change_environment(
         calm_scenario.environment, by=ava, public_url=f"{calm_scenario.environment.public_url}/nowhere"
     )
     source = calm_scenario.environment.connections.get(role="flags").connection
     connections.replace_credentials(source, by=cleo, credentials=credentials.load_config(source).credentials)
-    connection_trigger = replace(fails, use="flags.errors")
-    assert causes(fails)[str(ava.pk)] == "changed what is measured"
-    assert str(cleo.pk) not in causes(fails)
-    assert causes(connection_trigger)[str(cleo.pk)] == "changed what is measured"
-    assert str(ava.pk) not in causes(Trigger(signal="user_reports", above=2))
+    connection_trigger = replace(probe_trigger, use="flags.errors")
+    changed_source = "changed the monitored environment or connection"
+    assert find_causes(probe_trigger)[str(ava.pk)] == changed_source
+    assert str(cleo.pk) not in find_causes(probe_trigger)
+    assert find_causes(connection_trigger)[str(cleo.pk)] == changed_source
+    assert str(ava.pk) not in find_causes(Trigger(signal="user_reports", above=2))
 
 
 def test_service_token_reports_are_attributed_to_token_creator(calm_scenario: Any, watch: Watch) -> None:
@@ -134,15 +141,15 @@ def test_service_token_reports_are_attributed_to_token_creator(calm_scenario: An
     _, secret = tokens.create_token(
         calm_scenario.organisation, by=admin, person=None, name="Help desk", scopes=["write"]
     )
-    desk = Client(headers={"Authorization": f"Bearer {secret}"})
+    help_desk_client = Client(headers={"Authorization": f"Bearer {secret}"})
     payload = {"service": "portal", "environment": calm_scenario.environment.name, "critical": True}
-    response = desk.post("/api/v1/user-reports", payload, content_type="application/json")
+    response = help_desk_client.post("/api/v1/user-reports", payload, content_type="application/json")
     assert response.status_code == 201, response.json()
     trigger_state = TriggerState("", database_now() - timedelta(seconds=1))
     causes_by_person = conflict_of_interest.find_involved_people(
         watch, Trigger(signal="critical_reports", above=1), trigger_state
     )
-    assert causes_by_person[str(admin.pk)] == "reported it"
+    assert causes_by_person[str(admin.pk)] == "filed a user report"
 
 
 def test_pre_approval_does_not_apply_if_all_approvers_are_involved(calm_scenario: Any, watch: Watch) -> None:
@@ -152,4 +159,4 @@ def test_pre_approval_does_not_apply_if_all_approvers_are_involved(calm_scenario
     assert rollback.state == "awaiting_approval"
     event_text = " ".join(rollback.incident.events.values_list("text", flat=True))
     assert "Whoever agreed beforehand has brought this about" in event_text
-    assert pre_approvals.find_in_force(watch) is not None, "the next time others may report it"
+    assert pre_approvals.find_in_force(watch) is not None, "the pre-approval remains valid for later incidents"

@@ -75,6 +75,7 @@ def test_lifecycle_of_a_group_of_5000_alerts(source: Connection) -> None:
     assert notify(source, make_alerts(5000)) == {"incident.declared": 1, "alarm.raised": 1, "alert.told": 1}
     assert Incident.objects.get().alerts.count() == 5000
     assert Event.objects.get(kind="alert.told").details["count"] == 5000
+    # Repeating the group adds nothing. New and resolved alerts add one entry per notification.
     assert notify(source, make_alerts(5000)) == {}
     assert notify(source, make_alerts(5100)) == {"alert.told": 1}
     assert notify(source, make_alerts(5200, "resolved")) == {"alert.ended": 1}
@@ -111,7 +112,7 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
     )
     create_rule(production, sender)
 
-    def status_of(source_id: object, body: bytes, headers: dict[str, str]) -> int:
+    def post_body(source_id: object, body: bytes, headers: dict[str, str]) -> int:
         client = HTTPConnection("127.0.0.1", port, timeout=120)
         try:
             client.request("POST", f"/hooks/{provider}/{source_id}", body, {"Host": "testserver", **headers})
@@ -121,23 +122,23 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
 
     group, oversized = encode(make_alerts(5000)), b" " * (32 * MEGABYTE + 1)
     with run_server() as port:
-        assert status_of(sender.pk, group, AUTHORIZATION) == 200
+        assert post_body(sender.pk, group, AUTHORIZATION) == 200
         # The response must not reveal whether a connection exists.
-        assert [status_of(source_id, group, {}) for source_id in (sender.pk, uuid4())] == [401, 401]
-        assert [status_of(source_id, oversized, {}) for source_id in (sender.pk, uuid4())] == [413, 413]
+        assert [post_body(source_id, group, {}) for source_id in (sender.pk, uuid4())] == [401, 401]
+        assert [post_body(source_id, oversized, {}) for source_id in (sender.pk, uuid4())] == [413, 413]
     assert Incident.objects.get().alerts.count() == 5000
 
 
 def test_lock_timeout_is_a_retryable_503(transactional_db: None, source: Connection) -> None:
-    rival = connections.create_connection("default")
+    lock_holder = connections.create_connection("default")
     lock = [f"alerts:{source.pk}"]
-    with rival.cursor() as cursor:
+    with lock_holder.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_lock(hashtextextended(%s, 0))", lock)
         try:
             response = send(source, make_alerts(1))
         finally:
             cursor.execute("SELECT pg_advisory_unlock(hashtextextended(%s, 0))", lock)
-    rival.close()
+    lock_holder.close()
     assert (response.status_code, response["Content-Type"]) == (503, "application/problem+json")
     assert int(response["Retry-After"]) > 0
     assert send(source, make_alerts(1)).json() == {"taken": True}

@@ -18,29 +18,31 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
     assert browser.post("/signals/watches/", form_data).status_code == 302
     duplicate_response = browser.post("/signals/watches/", form_data)
     assert duplicate_response.status_code == 422
-    assert "is watched in portal production already" in duplicate_response.content.decode()
+    assert "is already monitored in portal production" in duplicate_response.content.decode()
     watch = Watch.objects.get()
     poll_watch_now(watch)
     page = browser.get("/signals/").content.decode()
-    assert "0 critical reports of users within 60 min; too many above 1." in page
+    assert "0 critical user reports in the last 60 min (threshold: 1)." in page
     assert "When a trigger is met, the portal requests approval." in page
 
+    # Request and grant a pre-approval.
     response = browser.post(f"/signals/watches/{watch.pk}/agreement/", {"days": "7", "every_minutes": "60"})
     assert response.status_code == 302
     approval_request = PreApproval.objects.get().approval_request
     approval_html = sign_in(calm_scenario.ava).get(f"/approvals/{approval_request.pk}/").content.decode()
     assert "Share links fail" in approval_html
-    assert "revision 1, as it is published now" in approval_html
+    assert "Revision 1 only (currently published)" in approval_html
     for person in (calm_scenario.ava, calm_scenario.cleo):
         vote = {"decision": "approve", "content_hash": approval_request.content_hash}
         assert sign_in(person).post(f"/approvals/{approval_request.pk}/votes/", vote).status_code == 302
     page = browser.get("/signals/").content.decode()
     assert "Starts automatically until" in page
-    assert "Ava and Cleo approved this" in page
+    assert "pre-approved by Ava and Cleo" in page
 
+    # Revoke it, then disable monitoring.
     assert browser.post(f"/signals/watches/{watch.pk}/revocation/").status_code == 302
     assert browser.post(f"/signals/watches/{watch.pk}/ending/").status_code == 302
-    assert "No trigger is watched" in browser.get("/signals/").content.decode()
+    assert "No monitored playbooks" in browser.get("/signals/").content.decode()
 
 
 def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, watch: Watch) -> None:
@@ -49,8 +51,8 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
     incident, browser = Incident.objects.get(detected=True), sign_in(calm_scenario.rae)
     incident_url = incident.get_absolute_url()
     page = browser.get(incident_url).content.decode()
-    assert "Was this a real incident?" in page
-    assert "A user reports this" in page
+    assert "Alert review" in page
+    assert "Add user report" in page
     assert (
         browser.post(f"{incident_url}user-reports/", {"text": "My link is dead", "critical": "on"}).status_code == 302
     )
@@ -58,7 +60,7 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
     assert browser.post(f"{incident_url}verdict/", {"right": "perhaps"}).status_code == 422
     assert browser.post(f"{incident_url}verdict/", {"right": "no"}).status_code == 302
     assert IncidentDetection.objects.get().confirmed is False
-    assert "A false alarm" in browser.get(incident_url).content.decode()
+    assert "Marked as a false positive" in browser.get(incident_url).content.decode()
 
 
 def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any) -> None:
@@ -74,7 +76,7 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
         return response.json()
 
     rule = send("alert-rules", **location, severity="P0", labels={"severity": "critical"})
-    assert rule["says"] == "an alert from any source with severity = critical is P0 in portal production"
+    assert rule["says"] == "alerts from any source with severity = critical declare a P0 incident in portal production"
     assert send("alert-rules", 422, **location, severity="P0")["field"] == "labels"
     watch = send("watches", **location, playbook=playbook.slug)
     assert send(f"watches/{watch['id']}/agreement", days=99, status=422)["field"] == "days"

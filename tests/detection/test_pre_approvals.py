@@ -35,23 +35,23 @@ def active_pre_approval(calm_scenario: Any, watch: Watch) -> Any:
     return pre_approve(calm_scenario, watch)
 
 
-def declare_incident(stage: Any) -> Incident:
-    location = {"service": stage.environment.service, "environment": stage.environment}
-    return lifecycle.declare(stage.organisation, by=SYSTEM, title="It fails", severity="P1", **location)
+def declare_incident(scenario: Any) -> Incident:
+    location = {"service": scenario.environment.service, "environment": scenario.environment}
+    return lifecycle.declare(scenario.organisation, by=SYSTEM, title="It fails", severity="P1", **location)
 
 
-def create_proposal(stage: Any, watch: Watch, pre_approval: Any) -> Proposal:
+def create_proposal(scenario: Any, watch: Watch, pre_approval: Any) -> Proposal:
     """Return an automatic rollback proposal that could start under the pre-approval."""
-    incident = declare_incident(stage)
+    incident = declare_incident(scenario)
     proposal_input, draft = proposals.prepare(
-        incident, by=stage.rae, revision=pre_approval.revision, target=stage.good, inputs={}, automatic=True
+        incident, by=scenario.rae, revision=pre_approval.revision, target=scenario.good, inputs={}, automatic=True
     )
     with transaction.atomic():
         rollback = proposals.propose(proposal_input, draft)
         return Proposal.objects.create(
-            organisation=stage.organisation,
+            organisation=scenario.organisation,
             watch=watch,
-            release=stage.bad,
+            release=scenario.bad,
             rollback=rollback,
             pre_approval=pre_approval,
         )
@@ -63,7 +63,7 @@ def test_database_blocks_start_without_valid_pre_approval(
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
 
     def get_denial_reason(change: Callable[[], Any]) -> str:
-        """Return why it does not begin after a change, and take the change back."""
+        """Apply `change`, return why the rollback cannot start, then undo the change."""
         with transaction.atomic():
             change()
             try:
@@ -75,7 +75,7 @@ def test_database_blocks_start_without_valid_pre_approval(
         return reason
 
     freeze = {"stops": "rollbacks", "scope": "organisation", "reason": "Stop"}
-    role_holdings = RoleAssignment.objects.filter(person=calm_scenario.cleo)
+    cleos_roles = RoleAssignment.objects.filter(person=calm_scenario.cleo)
     assert (
         get_denial_reason(lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"))
         == "What was agreed beforehand is over."
@@ -84,7 +84,8 @@ def test_database_blocks_start_without_valid_pre_approval(
         get_denial_reason(lambda: freezes.freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
         == "Rollbacks are frozen here."
     )
-    assert "could not agree to it any more" in get_denial_reason(role_holdings.delete)
+    assert "could not agree to it any more" in get_denial_reason(cleos_roles.delete)
+    # Without any of those changes, it starts.
     pre_approvals.start_rollback(proposal)
     proposal.rollback.refresh_from_db()
     assert proposal.rollback.state == "queued"
@@ -112,17 +113,17 @@ def test_pre_approval_votes_do_not_count_without_proposal_row(
         target=calm_scenario.good,
         inputs={},
     )
-    another = proposals.propose(proposal_input, draft)
+    manual_rollback = proposals.propose(proposal_input, draft)
     with pytest.raises(DatabaseError, match="Nobody has agreed to this beforehand"), transaction.atomic():
-        grant_from_pre_approval(another.approval_request, active_pre_approval.approval_request)
-    assert {proposal.rollback.state, another.state} == {"awaiting_approval"}
+        grant_from_pre_approval(manual_rollback.approval_request, active_pre_approval.approval_request)
+    assert {proposal.rollback.state, manual_rollback.state} == {"awaiting_approval"}
 
 
 def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scenario: Any, watch: Watch) -> None:
     pre_approval = pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     approval_request = pre_approval.approval_request
     assert [slot.roles for slot in approval_request.slots.all()] == [["founder"], ["client-success-lead"]]
-    with pytest.raises(ApplicationError, match="asked about this already"):
+    with pytest.raises(ApplicationError, match="already pending"):
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     with pytest.raises(ForbiddenError):
         questions.vote(
@@ -132,9 +133,10 @@ def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scen
     for person in (calm_scenario.ava, calm_scenario.cleo):
         questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
     assert pre_approvals.find_in_force(watch) == pre_approval
+    # Publishing a new revision ends the pre-approval.
     calm_scenario.publish(WATCHED_PLAYBOOK.replace("name: Only hosting", "name: Changed"))
-    fresh = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
-    assert pre_approvals.find_in_force(fresh) is None
+    reloaded_watch = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
+    assert pre_approvals.find_in_force(reloaded_watch) is None
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
@@ -145,7 +147,7 @@ def test_destructive_playbook_cannot_be_pre_approved(calm_scenario: Any) -> None
     watch = watches.start(
         calm_scenario.publish(text).playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1"
     )
-    with pytest.raises(ApplicationError, match="people decide about it each time"):
+    with pytest.raises(ApplicationError, match="each run requires approval"):
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
 
 

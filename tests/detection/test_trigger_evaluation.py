@@ -35,6 +35,7 @@ def evaluate_readings(
 
 
 def test_value_must_exceed_threshold_for_whole_duration() -> None:
+    # The trigger needs five consecutive one-minute readings above 5. A reading of exactly 5 restarts the count.
     assert [state.met for state in evaluate_readings(ERROR_RATE_TRIGGER, [6, 6, 6, 6, 6])] == [
         False,
         False,
@@ -72,7 +73,7 @@ def test_trigger_state_round_trips_through_row() -> None:
 
 def test_trigger_key_depends_on_threshold_not_text() -> None:
     assert get_trigger_key(ERROR_RATE_TRIGGER) == get_trigger_key(
-        Trigger("Much fails", "error_rate_percent", above=5, for_minutes=5)
+        Trigger("Different text", "error_rate_percent", above=5, for_minutes=5)
     )
     assert get_trigger_key(ERROR_RATE_TRIGGER) != get_trigger_key(
         Trigger("Requests fail", "error_rate_percent", above=6, for_minutes=5)
@@ -97,28 +98,33 @@ def test_built_in_signals_are_measured_over_requested_window(db: None) -> None:
         read_metric(environment, Trigger("", "sign_in_failure_percent", above=1)),
         read_metric(environment, Trigger("", "error_rate_percent", above=5, use="errors.error_rate")),
     ]
+    # In the last five minutes, 2 of 5 probes and 10 of 50 requests failed.
     assert [reading.value for reading in readings] == [2, 20, None, None]
-    assert "Nothing that is connected here measures" in readings[2].text
-    assert "no errors connection" in readings[3].text
+    assert "No connection provides the metric" in readings[2].text
+    assert "No errors connection" in readings[3].text
 
 
 def test_connections_measure_payment_failures_and_database_health(provider_simulators: Any, db: None) -> None:
-    team = OrganisationFactory(slug="motion-mavericks")
-    connected = {
-        role: ConnectionFactory(organisation=team, simulators=provider_simulators, provider=provider)
+    organisation = OrganisationFactory(slug="motion-mavericks")
+    connections = {
+        role: ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider=provider)
         for role, provider in {"payments": "stripe", "database": "supabase"}.items()
     }
-    environment = create_production_environment(team, connections=connected)
-    paying = Trigger("Payments fail", "payment_failure_percent", above=50)
-    down = Trigger("The database is down", use="database.health", parameters={"services": ["db"]}, for_minutes=2)
-    assert is_readable(environment, paying)
-    assert is_measurable(down)
-    assert (read_metric(environment, paying).value, read_metric(environment, down).value) == (5, 0)
+    environment = create_production_environment(organisation, connections=connections)
+    payment_trigger = Trigger("Payments fail", "payment_failure_percent", above=50)
+    database_trigger = Trigger(
+        "The database is down", use="database.health", parameters={"services": ["db"]}, for_minutes=2
+    )
+    assert is_readable(environment, payment_trigger)
+    assert is_measurable(database_trigger)
+    # By default, the simulators fail 5% of payments and report no unhealthy database service.
+    assert (read_metric(environment, payment_trigger).value, read_metric(environment, database_trigger).value) == (5, 0)
     provider_simulators.update_settings("stripe", failing_payments_percent=60)
-    assert read_metric(environment, paying).value == 60
+    assert read_metric(environment, payment_trigger).value == 60
 
 
 def test_failure_streak_starts_before_trigger_is_met() -> None:
+    # The failure 9 minutes ago is too long before the others to belong to the streak.
     failures = [START - n * MINUTE for n in (1, 2, 4, 9)]
     assert find_streak_start(failures, START) == START - 4 * MINUTE
     assert find_streak_start([], START) == START

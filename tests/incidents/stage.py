@@ -45,7 +45,7 @@ def browser_for(client):
 def api_client_for(client):
     """Return an API client class that authenticates as a given person: `api_client_for(ian).get("/incidents")`."""
 
-    class Program:
+    class ApiClient:
         def __init__(self, person, scopes=("read", "write")):
             self.headers = TokenFactory(person=person, scopes=scopes).header
 
@@ -53,8 +53,8 @@ def api_client_for(client):
             return client.get(f"/api/v1{path}", query, headers=self.headers)
 
         def post(self, path, body=None, **headers):
-            sent = {"data": "" if body is None else body, "content_type": "application/json"}
-            return client.post(f"/api/v1{path}", headers={**self.headers, **headers}, **sent)
+            request_options = {"data": "" if body is None else body, "content_type": "application/json"}
+            return client.post(f"/api/v1{path}", headers={**self.headers, **headers}, **request_options)
 
         def put(self, path, body):
             return client.put(f"/api/v1{path}", body, content_type="application/json", headers=self.headers)
@@ -62,4 +62,4 @@ def api_client_for(client):
         def patch(self, path, body):
             return client.patch(f"/api/v1{path}", body, content_type="application/json", headers=self.headers)
 
-    return Program
+    return ApiClient

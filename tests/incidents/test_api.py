@@ -89,6 +89,7 @@ def test_list_paginates_and_combines_filters(api_client_for, ian, environment):
         if cursor is None:
             break
     assert seen_ids == [str(incident.pk) for incident in reversed(incidents)]
+    # Even numbers are P0, and "Number 0" is resolved.
     assert [i["title"] for i in api_client.get("/incidents", severity="P0", state="active").json()["items"]] == [
         "Number 4",
         "Number 2",
@@ -127,11 +128,12 @@ def test_incident_can_be_corrected_and_stakeholders_do_not_see_old_title(api_cli
     api_client = api_client_for(ian)
     incident = api_client.post("/incidents", {**MINIMAL_PAYLOAD, "title": "Northwind cannot see thier invoices"}).json()
     path, suspect = f"/incidents/{incident['id']}", create_live_deployment(environment, "v2", 20)
-    tess = str(PersonFactory(organisation=ian.organisation, name="Tess", roles=["technical-lead"]).pk)
+    tess_id = str(PersonFactory(organisation=ian.organisation, name="Tess", roles=["technical-lead"]).pk)
     assert api_client.patch(path, {"title": "Some invoices do not show"}).status_code == 200
     api_client.post(f"{path}/resolution")
+    # A resolved incident can still be edited and reopened.
     responses = [
-        api_client.post(f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "judged_with": [tess]}),
+        api_client.post(f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "judged_with": [tess_id]}),
         api_client.post(f"{path}/cause", {"suspect": str(suspect.pk)}),
         api_client.patch(path, {"affected_users_percent": 2, "summary": "Known"}),
         api_client.post(f"{path}/reopening", {"reason": "It is back"}),
@@ -167,11 +169,12 @@ def test_timeline_paginates_by_sequence_number(api_client_for, ian, environment)
     for number in range(5):
         notes.add_note(incident, by=ian, text=f"note {number}")
     api_client = api_client_for(ian)
+    # There are six events: the declaration and five notes.
     first_page = api_client.get(f"/incidents/{incident.pk}/timeline", limit=4).json()
     second_page = api_client.get(f"/incidents/{incident.pk}/timeline", after=first_page["next"]).json()
     assert [item["text"] for item in second_page["items"]] == [
-        "Ian Commander noted: note 3",
-        "Ian Commander noted: note 4",
+        "Ian Commander added a note: note 3",
+        "Ian Commander added a note: note 4",
     ]
     assert second_page["next"] is None
     assert set(first_page["items"][0]) >= {

@@ -17,6 +17,7 @@ def test_import_adds_to_existing_clients(environment, ian):
     admin = PersonFactory(organisation=environment.organisation, roles=["admin"])
     terms.set_clients(environment.organisation, by=SYSTEM, names=["Acme"])
     import_request = ImportContext(environment.organisation, admin)
+    # A comma-separated list, then a CSV file with a German header. Each repeats "Acme", which is skipped.
     for text in ("acme, Globex, Initech", 'Kunde\nACME\n"Lee, Ann and Partners"\n'):
         preview = build_preview(CLIENT_IMPORT, import_request, text.encode())
         assert len(preview.skipped_rows) == 1

@@ -31,9 +31,9 @@ def reload_incident(incident):
 
 
 def test_next_public_update_fulfils_announced_update(incident, ian):
-    post_update(incident, by=ian, audience="public", text="We look.", next_update_minutes=15)
+    post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     assert [follow_up.owner for follow_up in list_open_follow_ups(reload_incident(incident))] == [ian.name]
-    post_update(incident, by=ian, audience="internal", text="This is for us")
+    post_update(incident, by=ian, audience="internal", text="Internal only")
     assert list_open_follow_ups(reload_incident(incident))
     post_update(incident, by=ian, audience="public", text="We know more.")
     follow_ups = list_follow_ups(reload_incident(incident))
@@ -42,16 +42,16 @@ def test_next_public_update_fulfils_announced_update(incident, ian):
 
 
 def test_resolving_leaves_public_summary_outstanding(incident, ian):
-    post_update(incident, by=ian, audience="public", text="We look.")
+    post_update(incident, by=ian, audience="public", text="Links fail.")
     lifecycle.resolve(incident, by=ian)
     assert ["summary" in follow_up.title for follow_up in list_open_follow_ups(reload_incident(incident))] == [True]
 
 
 def test_closing_with_open_follow_up_requires_reason(incident, ian):
-    with pytest.raises(ApplicationError, match="not resolved yet"):
+    with pytest.raises(ApplicationError, match="Resolve the incident before closing it"):
         lifecycle.close(incident, by=ian)
     items = [{"text": "Hold the review", "due_at": timezone.now() + timedelta(days=1)}]
-    checklist = checklists.create_checklist(incident, None, "Afterwards", items, by=SYSTEM)
+    checklist = checklists.create_checklist(incident, None, "Follow-ups", items, by=SYSTEM)
     lifecycle.resolve(incident, by=ian)
     with pytest.raises(ApplicationError, match="Hold the review") as exc_info:
         lifecycle.close(incident, by=ian)
@@ -59,13 +59,14 @@ def test_closing_with_open_follow_up_requires_reason(incident, ian):
     closed = lifecycle.close(incident, by=ian, reason="The review is part of INC-7's.")
     assert closed.closed_at
     assert Event.objects.get(kind="incident.closed").details["left_open"] == ["Hold the review"]
+    # Closing again changes nothing.
     assert lifecycle.close(incident, by=ian).closed_at == closed.closed_at
     assert checklist.items.get().state == "open"
 
 
 def test_incident_can_close_once_follow_ups_are_done(browser_for, api_client_for, ian, incident):
     items = [{"text": "Hold the review", "due_at": timezone.now() + timedelta(days=1)}]
-    checklist = checklists.create_checklist(incident, None, "Afterwards", items, by=SYSTEM)
+    checklist = checklists.create_checklist(incident, None, "Follow-ups", items, by=SYSTEM)
     lifecycle.resolve(incident, by=ian)
     api_client = api_client_for(ian)
     response = api_client.post(f"/incidents/{incident.pk}/closure", {})
@@ -74,6 +75,6 @@ def test_incident_can_close_once_follow_ups_are_done(browser_for, api_client_for
     assert api_client.get(f"/incidents/{incident.pk}/promises").json()["items"][0]["proof"] == "Notes in the wiki"
     browser = browser_for(ian)
     path = reverse("incidents:promises", args=[incident.pk])
-    assert "Everything was kept" in browser.get(path).content.decode()
+    assert "All follow-ups are complete" in browser.get(path).content.decode()
     assert browser.post(reverse("incidents:create_closure", args=[incident.pk])).status_code == 302
     assert "was closed" in browser.get(path).content.decode()

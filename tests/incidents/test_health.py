@@ -18,7 +18,7 @@ from apps.incidents.page.situation import build_situation
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
 
-LIMIT_EXCEEDED_MESSAGE = "25 % of requests fail (limit 1 %)"
+LIMIT_EXCEEDED_MESSAGE = "25% error rate (threshold 1%)"  # 5 failures in a probe of 20 requests
 
 
 def get_next_step_text(incident: Incident, person: Any) -> str:
@@ -37,7 +37,7 @@ def create_recovered_incident(environment: Any) -> Incident:
 
 @pytest.mark.parametrize(
     ("failures", "expected_text"),
-    [(None, "Not measured"), (0, "1 of 1 service is measured and in order"), (5, LIMIT_EXCEEDED_MESSAGE)],
+    [(None, "1 not monitored"), (0, "1 of 1 service is healthy"), (5, LIMIT_EXCEEDED_MESSAGE)],
 )
 def test_home_page_shows_measured_health(
     browser_for: Any, ian: Any, environment: Any, failures: int | None, expected_text: str
@@ -79,12 +79,12 @@ def test_api_resolve_with_exceeded_limit_returns_409_until_confirmed(
 
 def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) -> None:
     incident = create_recovered_incident(environment)
-    assert "Nobody measures" in get_next_step_text(incident, ian)
+    assert "No health data is available" in get_next_step_text(incident, ian)
     record_probe_round(environment, 5)
     assert f"{LIMIT_EXCEEDED_MESSAGE}. v2.30.4 is known good." in get_next_step_text(incident, ian)
     assert "Propose rollback to v2.30.4" in get_next_step_text(incident, ian)
     record_probe_round(environment, 0)
-    assert "0 % of requests fail (limit 1 %). Resolve when" in get_next_step_text(incident, ian)
+    assert "0% error rate (threshold 1%). Resolve the incident once" in get_next_step_text(incident, ian)
 
 
 def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
@@ -92,16 +92,16 @@ def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -
     record_probe_round(environment, 5)
     assert (
         get_next_step_text(incident, ian)
-        == f"Resolved, and it fails now. {LIMIT_EXCEEDED_MESSAGE}. Declare an incident"
+        == f"Resolved, but currently failing. {LIMIT_EXCEEDED_MESSAGE}. Declare incident"
     )
 
 
 def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:
     incident = IncidentFactory(environment=environment)
-    assert "Stakeholders have not been told yet." in browser_for(ian).get("/").content.decode()
+    assert "Stakeholders have not been notified yet." in browser_for(ian).get("/").content.decode()
     update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "Links fail."}
     incident.updates.create(organisation_id=incident.organisation_id, author=ian, **update_fields)
-    assert "Stakeholders have not been told yet." not in browser_for(ian).get("/").content.decode()
+    assert "Stakeholders have not been notified yet." not in browser_for(ian).get("/").content.decode()
 
 
 def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian: Any, environment: Any) -> None:
@@ -109,20 +109,22 @@ def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian
     for failures, countdown_shown in ((None, True), (0, False), (5, True)):
         if failures is not None:
             record_probe_round(environment, failures)
-        assert ("Recovery deadline in" in browser.get(url).content.decode()) is countdown_shown
+        assert ("RTO expires in" in browser.get(url).content.decode()) is countdown_shown
 
 
 def test_unhealthy_environments_are_listed_first_when_truncated():
     now = timezone.now()
     environments = [Environment(live_since=now - timedelta(hours=number)) for number in range(30)]
-    failing, healthy = Measurement(25, 1, "25 %", now), Measurement(0, 1, "0 %", now)
+    failing, healthy = Measurement(25, 1, "25%", now), Measurement(0, 1, "0%", now)
     health_by_id = {environment.pk: Health((healthy,)) for environment in environments} | {
         environments[29].pk: Health((failing,)),
         environments[28].pk: Health(),
     }
+    # Up to 20 environments are listed in their given order.
     assert select_listed_environments(environments[:20], health_by_id) == [
         environment.pk for environment in environments[:20]
     ]
+    # With more, the failing one (29) and the unmonitored one (28) come first, then the latest releases.
     assert select_listed_environments(environments, health_by_id) == [
         environments[number].pk for number in (29, 28, *range(18))
     ]

@@ -38,13 +38,13 @@ def test_stakeholders_see_affected_components_but_not_clients(
     assert (internal_view["parts"], internal_view["clients"]) == (["Share links"], ["Kestrel Post"])
     assert (stakeholder_view["parts"], "clients" in stakeholder_view) == (["Share links"], False)
     visibility_by_text = dict(Event.objects.filter(incident=incident).values_list("text", "visibility"))
-    assert visibility_by_text["What is affected: Share links"] == "stakeholder"
-    assert visibility_by_text["Ian Commander marked which clients feel it: Kestrel Post"] == "internal"
+    assert visibility_by_text["Affected components: Share links"] == "stakeholder"
+    assert visibility_by_text["Ian Commander updated the affected clients: Kestrel Post"] == "internal"
 
 
 def test_component_of_another_service_is_rejected(environment, components, ian) -> None:
     other_environment = create_production_environment(environment.organisation, slug="other")
-    with pytest.raises(InvalidInputError, match="another service"):
+    with pytest.raises(InvalidInputError, match="different service"):
         mark_affected(IncidentFactory(environment=other_environment), by=ian, parts=components)
 
 
@@ -65,7 +65,7 @@ def test_custom_severity_definition_is_displayed(environment, amy, ian, browser_
     form_data = {"P1_name": "High", "P1_meaning": "A main function is broken.", "P1_respond_minutes": "15"}
     assert browser.post("/incidents/terms/severities/", form_data).status_code == 302
     assert (
-        "P1 – High, answer within 15 min: A main function is broken."
+        "P1 – High, respond within 15 min: A main function is broken."
         in browser_for(ian).get("/incidents/new/").content.decode()
     )
     assert "A main function is broken." in browser.get("/incidents/terms/").content.decode()
@@ -76,5 +76,5 @@ def test_incident_page_shows_incidents_in_dependencies(environment, ian, browser
     change_service(environment.service, by=SYSTEM, dependencies=[DependencySpec("Sign-in", service=upstream.service)])
     upstream_incident = IncidentFactory(environment=upstream, title="Nobody can sign in")
     html = browser_for(ian).get(IncidentFactory(environment=environment).get_absolute_url()).content.decode()
-    assert "depends on accounts, which has an incident too" in html
+    assert "depends on accounts, which also has an active incident" in html
     assert upstream_incident.title in html

@@ -43,7 +43,7 @@ def test_incidents_are_numbered_per_organisation(environment):
     assert IncidentFactory(environment=create_production_environment(OrganisationFactory())).number == 1
 
 
-def test_a_stakeholder_cannot_declare(environment, stella):
+def test_stakeholder_cannot_declare(environment, stella):
     with pytest.raises(ForbiddenError, match="permission to declare and resolve incidents"):
         IncidentFactory(environment=environment, by=stella)
     assert not Incident.objects.exists()
@@ -113,14 +113,14 @@ def test_stakeholder_events_omit_notes_and_cause(environment, ian):
     lifecycle.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
     lifecycle.resolve(incident, by=ian, note="canary-resolution")
     external_events = Event.objects.filter(incident=incident).exclude(visibility="internal")
-    assert external_events.count() == 3
+    assert external_events.count() == 3  # declared, identified and resolved
     assert not [event for event in external_events if "canary" in f"{event.text}{event.details}"]
 
 
 def test_cannot_resolve_during_rollback(environment, ian):
     incident = IncidentFactory(environment=environment)
     lifecycle.start_recovery(incident)
-    with pytest.raises(ApplicationError, match="rollback of this incident is under way"):
+    with pytest.raises(ApplicationError, match="A rollback is in progress"):
         lifecycle.resolve(incident, by=ian)
     lifecycle.halt_recovery(incident, reason="It failed.")
     assert lifecycle.resolve(incident, by=ian).state == "resolved"
@@ -139,7 +139,7 @@ def test_resolved_incident_rejects_transitions_but_accepts_notes(environment, ia
 
 def test_reopening_continues_the_same_incident(environment, ian):
     incident = IncidentFactory(environment=environment)
-    with pytest.raises(ApplicationError, match="open already"):
+    with pytest.raises(ApplicationError, match="already open"):
         lifecycle.reopen(incident, by=ian, reason="It is back")
     lifecycle.close(lifecycle.resolve(incident, by=ian), by=ian)
     with pytest.raises(InvalidInputError):
@@ -155,6 +155,7 @@ def test_reopening_continues_the_same_incident(environment, ian):
 
 def test_engine_transitions_are_idempotent(environment):
     incident = IncidentFactory(environment=environment)
+    # Without a rollback in progress, these two calls do nothing.
     lifecycle.start_monitoring(incident)
     lifecycle.halt_recovery(incident, reason="no run")
     lifecycle.start_recovery(incident)

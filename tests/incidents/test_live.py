@@ -69,6 +69,7 @@ def test_event_batch_renders_one_page_frame(incident, new_events):
 def test_production_panel_rerenders_only_on_relevant_events(incident, new_events):
     home_topic = topics.Topic(incident.organisation_id, "now", str(incident.organisation_id), streams.INTERNAL)
     environment_event = Event(kind="environment.changed", subject_kind="environment", seq=new_events[-1].seq + 1)
+    # Render without, then with, an event that affects the production panel.
     rendered_ids, query_counts = [], []
     for batch in (new_events, [*new_events, environment_event]):
         with CaptureQueriesContext(connection) as captured:

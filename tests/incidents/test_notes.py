@@ -81,7 +81,7 @@ def test_only_author_can_change_note(environment, ian, incident):
 
 
 def test_note_with_future_timestamp_is_rejected(incident, ian):
-    with pytest.raises(InvalidInputError, match="still to come"):
+    with pytest.raises(InvalidInputError, match="must not be in the future"):
         incident_notes.add_note(incident, by=ian, text="a", occurred_at=timezone.now() + timedelta(hours=1))
 
 
@@ -116,6 +116,7 @@ def build_zip(*names: str) -> bytes:
         (gzip.compress(b"a log", mtime=0), "application/gzip"),
         (b"\x00\x00\x00\x18ftypheic\x00\x00", "image/heic"),
         (b"\x00\x00\x00\x18ftypmp42\x00\x00", "video/mp4"),
+        # An empty media type means that the file is rejected.
         *[(build_zip(bad), "") for bad in ("word/vbaProject.bin", "META-INF/MANIFEST.MF")],
         *[(bad, "") for bad in (b"", b"MZ\x90", b"\x7fELF", b"#!/bin/sh", b"a\x00b", b"\xff\xfe\x00", OLD_OFFICE)],
         *[("<script>".encode("utf-16"), "")],
@@ -132,7 +133,7 @@ def test_attachments_are_stored_and_served_only_as_downloads(browser_for, stella
     browser = browser_for(ian)
     uploads = [SimpleUploadedFile("../../graph.png", PNG, "text/html"), SimpleUploadedFile("log.txt", b"error")]
     path = reverse("incidents:create_note", args=[incident.pk])
-    assert browser.post(path, {"text": "Look", "files": uploads}).status_code == 302
+    assert browser.post(path, {"text": "See attached", "files": uploads}).status_code == 302
     file = Note.objects.get().attachments.get(media_type="image/png")
     assert file.name == "graph.png"
     url = reverse("incidents:attachment", args=[incident.pk, file.pk])
@@ -148,12 +149,12 @@ def test_attachments_are_stored_and_served_only_as_downloads(browser_for, stella
 def test_multi_file_upload_is_atomic(browser_for, ian, incident, monkeypatch):
     files = [SimpleUploadedFile("a.png", PNG), SimpleUploadedFile("b.exe", b"MZ")]
     response = browser_for(ian).post(
-        reverse("incidents:create_note", args=[incident.pk]), {"text": "Look", "files": files}
+        reverse("incidents:create_note", args=[incident.pk]), {"text": "See attached", "files": files}
     )
     assert response.status_code == 422
-    assert "could run" in response.content.decode()
+    assert "is an executable file" in response.content.decode()
     monkeypatch.setattr(incident_notes, "MAX_FILE_BYTES", 3)
-    with pytest.raises(InvalidInputError, match="larger"):
+    with pytest.raises(InvalidInputError, match="exceeds"):
         incident_notes.add_note(incident, by=ian, text="a", files=[incident_notes.UploadedAttachment("a", b"1234")])
     assert not Note.objects.exists()
 
@@ -168,6 +169,7 @@ def test_api_creates_corrects_and_attaches_to_notes(api_client_for, client, ian,
     api_client = api_client_for(ian)
     note = api_client.post(f"/incidents/{incident.pk}/notes", {"text": "First"}).json()
     assert api_client.post(f"/notes/{note['id']}/corrections", {"text": "Second"}).json()["corrections"] == 1
+    # Retrying an upload with the same idempotency key stores one file. Different content is rejected.
     headers = {**api_client.headers, "Idempotency-Key": "once"}
     for _ in range(2):
         files = {"files": SimpleUploadedFile("a.txt", b"abc")}

@@ -23,7 +23,7 @@ def active_incident(environment):
 
 def test_home_page_shows_incident_release_rollback_target_and_next_step(browser_for, ian, active_incident):
     html = browser_for(ian).get("/").content.decode()
-    for fact in ("Share links fail for agencies", "v2.31.0", "Tom Okafor", "v2.30.4", "65 %", "Recovery deadline in"):
+    for fact in ("Share links fail for agencies", "v2.31.0", "Tom Okafor", "v2.30.4", "65%", "RTO expires in"):
         assert fact in html
     assert "Propose rollback to v2.30.4" in html
     assert html.count('class="button primary large"') == 1
@@ -33,24 +33,25 @@ def test_countdown_is_hidden_after_recovery_deadline(browser_for, ian, environme
     started_at = timezone.now() - timezone.timedelta(minutes=environment.service.rto_minutes + 5)
     incident = IncidentFactory(environment=environment, started_at=started_at)
     html = browser_for(ian).get(incident.get_absolute_url()).content.decode()
-    assert "The time to recover ended" in html
-    assert "Recovery deadline in" not in html
+    assert "RTO exceeded at" in html
+    assert "RTO expires in" not in html
 
 
-def test_the_suspect_is_ranked_before_older_releases(browser_for, ian, active_incident):
+def test_home_page_shows_how_soon_after_release_incident_started(browser_for, ian, active_incident):
+    # The release went live 14 minutes ago and the incident started 9 minutes ago.
     html = browser_for(ian).get("/").content.decode()
-    assert "The issue began 5 min" in html
+    assert "The issue started 5m" in html
 
 
 def test_home_page_without_active_incident_lists_recent_ones(browser_for, ian, environment):
     lifecycle.resolve(IncidentFactory(environment=environment, title="Yesterday"), by=ian)
     html = browser_for(ian).get("/").content.decode()
     assert "No active incidents" in html
-    assert "Declare an incident" in html
+    assert "Declare incident" in html
     assert "Yesterday" in html
 
 
-def test_a_stakeholder_sees_only_status_pages(browser_for, stella, active_incident):
+def test_stakeholder_sees_only_status_pages(browser_for, stella, active_incident):
     browser = browser_for(stella)
     html = browser.get("/").content.decode()
     assert reverse("communications:status", args=[active_incident.pk]) in html
@@ -86,7 +87,7 @@ def test_double_submit_declares_one_incident(browser_for, ian, environment):
     browser = browser_for(ian)
     first_url, second_url = (browser.post("/incidents/new/", form_data).url for _ in range(2))
     assert first_url == second_url == Incident.objects.get().get_absolute_url()
-    browser.post("/incidents/new/", {**form_data, "title": "Mails are late"})
+    browser.post("/incidents/new/", {**form_data, "title": "Emails are late"})
     assert Incident.objects.count() == 2
 
 
@@ -96,7 +97,7 @@ def test_invalid_form_shows_field_error(browser_for, ian, environment):
     assert response.status_code == 422
     form_data["title"] = "Links fail"
     response = browser_for(ian).post("/incidents/new/", form_data)
-    assert "lies in the future" in response.content.decode()
+    assert "must not be in the future" in response.content.decode()
     assert not Incident.objects.exists()
 
 
@@ -127,7 +128,7 @@ def test_rejected_action_shows_reason(browser_for, ian, active_incident):
     lifecycle.start_recovery(active_incident)
     response = browser.post(reverse("incidents:create_resolution", args=[active_incident.pk]))
     assert response.status_code == 409
-    assert "rollback of this incident is under way" in response.content.decode()
+    assert "A rollback is in progress" in response.content.decode()
     assert browser.post(reverse("incidents:create_note", args=[active_incident.pk]), {"text": " "}).status_code == 422
 
 
@@ -146,11 +147,11 @@ def test_incident_list_filters_and_paginates(browser_for, ian, environment):
         IncidentFactory(environment=environment, title=f"Number {number:02}", severity=f"P{number % 4}")
     browser = browser_for(ian)
     html = browser.get("/incidents/").content.decode()
-    assert html.count("data-incident=") == 25
-    assert "Show earlier" in html
+    assert html.count("data-incident=") == 25  # the page size
+    assert "Show older" in html
     assert browser.get("/incidents/", {"severity": "P2"}).content.decode().count("data-incident=") == 7
     assert browser.get("/incidents/", {"q": "number 07"}).content.decode().count("data-incident=") == 1
-    assert "No incident fits these filters" in browser.get("/incidents/", {"q": "zebra"}).content.decode()
+    assert "No matching incidents" in browser.get("/incidents/", {"q": "zebra"}).content.decode()
     assert browser.get("/incidents/", {"severity": "P9"}).status_code == 200
     assert browser.get("/incidents/", {"after": "garbage"}).status_code == 422
 
@@ -210,6 +211,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
         browser.get(path)
         with django_assert_max_num_queries(max_queries):
             browser.get(path)
+    # The same limits hold with 80 more events.
     for number in range(40):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")

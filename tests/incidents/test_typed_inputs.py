@@ -45,7 +45,7 @@ def test_holidays_accept_several_date_formats(browser_for, admin, user_input, da
 def test_client_names_reject_ambiguous_commas_and_deduplicate(browser_for, api_client_for, admin):
     browser, url = browser_for(admin), reverse("incidents:name_clients")
     response = browser.post(url, {"names": "Acme, Globex, Initech"})
-    assert "can be one name or 3" in compact_html(response)
+    assert "could be one name or 3 names" in compact_html(response)
     assert browser.post(url, {"names": "Acme, Inc.\n“Lee, Ann and Partners”"}).status_code == 302
     assert browser.post(url, {"names": "Acme, Inc.\nLee, Ann and Partners"}).status_code == 302  # as displayed
     body = api_client_for(admin, ALL_SCOPES).put("/clients", {"names": ["Globex", "GLOBEX", "ACME, Inc."]}).json()
@@ -67,7 +67,7 @@ def test_unknown_severity_error_lists_valid_ones(api_client_for, admin):
     terms.define_severity(admin.organisation, by=SYSTEM, severity="P0", name="SEV1")
     body = api_client_for(admin).post("/incidents", {**INCIDENT_PAYLOAD, "severity": "sev9"}).json()
     assert body["field"] == "severity"
-    assert "P0, P1, P2 or P3. Here they are called P0 “SEV1”" in body["detail"]
+    assert "P0, P1, P2 or P3. Custom names: P0 “SEV1”" in body["detail"]
 
 
 def test_timestamps_need_a_zone_and_cannot_be_in_the_future(api_client_for, browser_for, admin, environment):
@@ -86,16 +86,18 @@ def test_timestamps_need_a_zone_and_cannot_be_in_the_future(api_client_for, brow
         "environment": environment.pk,
         "started_at": f"{future:%Y-%m-%dT%H:%M}",
     }
-    assert "“Since when” lies in the future." in compact_html(
+    assert "“Start time” must not be in the future." in compact_html(
         browser_for(admin).post(reverse("incidents:new"), form_data)
     )
 
 
 def test_versions_match_without_v_prefix(environment):
     good, bad = (DeploymentFactory(environment=environment, version=version) for version in ("v2.30.4", "v2.31.0"))
+    # Pinned to the good release: only that version may be deployed.
     deployments.record_went_live(environment, good, by=SYSTEM, pinned=True)
     assert redeployment.get_pin_block_reason(environment, "2.30.4") == ""
     assert redeployment.get_pin_block_reason(environment, "2.31.0")
+    # Unpinned: the bad release is still recognised as rolled back.
     environment.pins.update(lifted_at=timezone.now())
     bad.taken_back_by = "RB-7"
     bad.save()
@@ -105,7 +107,7 @@ def test_versions_match_without_v_prefix(environment):
 @pytest.mark.parametrize("user_input", ["(02) 9876 5432", "+49 30 1234567 ext. 12", "02079460000"])
 def test_phone_numbers_accept_common_formats(admin, user_input):
     assert change_contact(admin, phone=user_input, by=admin).phone == user_input
-    with pytest.raises(InvalidInputError, match="cannot be dialled"):
+    with pytest.raises(InvalidInputError, match="is not a valid phone number"):
         change_contact(admin, phone="ask Bob", by=admin)
 
 

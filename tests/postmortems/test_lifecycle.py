@@ -11,6 +11,7 @@ import pytest
 from django.db import DatabaseError, transaction
 from markdown_it import MarkdownIt
 
+from apps.checklists import lifecycle as checklists
 from apps.communications.models import Notification
 from apps.communications.notifications import delivery
 from apps.incidents import corrections, notes, terms
@@ -37,8 +38,8 @@ def postmortem(incident, ian):
 def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     text = export_markdown(incident, postmortem.latest_revision)
     assert "Share links fail for agencies (P1; portal, production), from " in text
-    assert "About 65 % of users were affected." in text
-    assert "- Time to detection: 9 min; the target is 5 min." in postmortem.latest_revision.went_badly
+    assert "About 65% of users were affected." in text
+    assert "- Time to detect: 9m (target: 5m)." in postmortem.latest_revision.went_badly
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
     assert lifecycle.start(incident, by=ian) == postmortem
 
@@ -49,9 +50,9 @@ def test_external_version_omits_names_and_internal_details(incident, postmortem,
     causes = f"{tom.name} told Northwind Ltd by x@y.example (INC-4). Tom was right, see https://wiki.example/a."
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": causes, "went_badly": "Secret"})
     text = render_public_document(incident, Postmortem.objects.get(pk=postmortem.pk).latest_revision)
-    assert "a colleague told a client by [left out]. Tom was right, see [left out]" in text
+    assert "a colleague told a client by [redacted]. Tom was right, see [redacted]" in text
     assert "We declared P1: Some share links fail" in text
-    assert "corrected" not in text
+    assert "changed the title" not in text
     assert "Secret" not in text
     assert ian.name not in text
 
@@ -59,10 +60,10 @@ def test_external_version_omits_names_and_internal_details(incident, postmortem,
 def test_calendar_file_invites_participants(incident, ian, tom):
     notes.add_note(incident, by=tom, text="I looked")
     text = render_calendar(incident, database_now(), list_participants(incident), by=ian)
-    assert max(len(line.encode()) for line in text.split("\r\n")) <= 75
+    assert max(len(line.encode()) for line in text.split("\r\n")) <= 75  # RFC 5545 line folding
     unfolded = text.replace("\r\n ", "")
     assert f"mailto:{tom.email}" in unfolded
-    assert "SUMMARY:Post-mortem of INC-1: Share links fail for agencies" in unfolded
+    assert "SUMMARY:INC-1 post-mortem: Share links fail for agencies" in unfolded
 
 
 def test_evidence_is_exported_as_one_zip(incident, postmortem, ian):
@@ -93,7 +94,7 @@ def test_html_in_fake_code_blocks_is_escaped(text):
 
 
 def test_postmortem_requires_resolved_incident(environment, ian):
-    with pytest.raises(ApplicationError, match="Resolve it first"):
+    with pytest.raises(ApplicationError, match="Resolve the incident before starting"):
         lifecycle.start(IncidentFactory(environment=environment), by=ian)
 
 
@@ -101,23 +102,24 @@ def test_concurrent_edits_merge_unless_same_field_changed(postmortem, ian, tom):
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "The key was changed."})
     merged = lifecycle.revise(postmortem, by=tom, based_on=1, changes={"impact": "Agencies."})
     assert (merged.causes, merged.impact) == ("The key was changed.", "Agencies.")
-    with pytest.raises(ApplicationError, match="Put both together") as exc_info:
+    with pytest.raises(ApplicationError, match="Merge both versions") as exc_info:
         lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "Nobody looked."})
     assert exc_info.value.extra["theirs"] == {"causes": "The key was changed."}
     assert postmortem.latest_revision.number == 3
 
 
 def test_publishing_requires_peer_review_and_edits_reset_it(postmortem, ian, tom):
-    with pytest.raises(ApplicationError, match="Somebody else has to read it first"):
+    with pytest.raises(ApplicationError, match="Another user must review it first"):
         lifecycle.publish(postmortem, by=ian, number=1)
     with pytest.raises(ForbiddenError, match="You wrote"):
         lifecycle.review(postmortem, by=ian, number=1)
     lifecycle.review(postmortem, by=tom, number=1)
     assert lifecycle.publish(postmortem, by=ian, number=1).state == "published"
+    # An edit resets the review.
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "More is known."})
     postmortem = Postmortem.objects.get(pk=postmortem.pk)
     assert (postmortem.state, postmortem.reviewer) == ("draft", None)
-    with pytest.raises(ApplicationError, match="Read revision 2"):
+    with pytest.raises(ApplicationError, match="Review revision 2"):
         lifecycle.review(postmortem, by=tom, number=1)
 
 
@@ -144,4 +146,13 @@ def test_task_creates_follow_up_and_tracker_issue(postmortem, incident, ian, tom
     issue = Notification.objects.get()
     assert issue.external_url.startswith("https://linear.app/")
     assert [task.issue for task in follow_ups.list_tasks(incident)] == [issue]
-    assert "- [ ] Check the key, Tom Lead, by " in export_markdown(incident, postmortem.latest_revision)
+    assert "- [ ] Check the key, Tom Lead, due " in export_markdown(incident, postmortem.latest_revision)
+
+
+def test_checklist_with_legacy_title_is_listed_and_extended(postmortem, incident, ian):
+    """Earlier versions stored action items in a checklist with this title."""
+    legacy_title = "So that it does not happen again"
+    old_item = checklists.add_item(incident, legacy_title, by=ian, text="Rotate the key")
+    new_item = follow_ups.add_task(postmortem, by=ian, text="Alert on key expiry")
+    assert new_item.checklist == old_item.checklist
+    assert [task.item for task in follow_ups.list_tasks(incident)] == [old_item, new_item]

@@ -14,22 +14,24 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     url = f"{incident.get_absolute_url()}postmortem/"
     browser = browser_for(ian)
     assert url in browser.get(incident.get_absolute_url()).content.decode()
-    assert "Begin the post-mortem" in browser.get(url).content.decode()
+    assert "Start post-mortem" in browser.get(url).content.decode()
+    # Ian drafts and edits it.
     assert browser.post(f"{url}new/").url == f"{url}words/"
     form = browser.get(f"{url}words/").context["form"]
     form_data = {name: form[name].value() for name in form.fields}
     browser.post(f"{url}words/", {**form_data, "causes": "## Why\n\n- The key <b>was</b> changed"})
     html = browser.get(url).content.decode()
     assert "The key &lt;b&gt;was&lt;/b&gt; changed" in html
-    assert "You wrote this revision" in html
+    assert "You cannot review your own revision" in html
     browser.post(f"{url}tasks/", {"text": "Check it", "owner": tom.pk, "due_on": database_now().date()})
     assert browser.post(f"{url}tasks/", {"text": ""}).status_code == 422
     assert "Check it" in browser.get(f"{url}file/").content.decode()
+    # Tom reviews and publishes it.
     browser = browser_for(tom)
     browser.post(f"{url}review/", {"number": 2})
     browser.post(f"{url}publication/", {"number": 2})
     assert Postmortem.objects.get().state == "published"
-    assert "not the newest" in browser.get(url, {"revision": 1}).content.decode()
+    assert "(outdated)" in browser.get(url, {"revision": 1}).content.decode()
 
 
 def test_conflicting_edit_shows_both_versions(browser_for, incident, ian, tom):
@@ -42,6 +44,7 @@ def test_conflicting_edit_shows_both_versions(browser_for, incident, ian, tom):
     assert conflict.status_code == 422
     assert "Nobody looked" in html
     assert "The key was changed" in html
+    # The form now refers to Tom's revision, so resubmitting it succeeds.
     retry_data = {name: conflict.context["form"][name].value() for name in ("based_on", "causes")}
     browser.post(f"{url}words/", retry_data)
     assert Postmortem.objects.get().latest_revision.causes == "The key was changed"
@@ -56,6 +59,6 @@ def test_api_enforces_same_rules_as_pages(api_client_for, incident, ian, tom, st
     assert api_client_for(tom).post(f"{url}/review", {"number": 1}).json()["state"] == "reviewed"
     revise_response = api_client_for(ian).post(f"{url}/revisions", {"based_on": 1, "causes": "The key"})
     assert (revise_response.json()["number"], revise_response.json()["state"]) == (2, "draft")
-    assert api_client_for(ian).post(f"{url}/tasks", {"text": "Look", "owner": str(mallory.pk)}).status_code == 422
+    assert api_client_for(ian).post(f"{url}/tasks", {"text": "Check it", "owner": str(mallory.pk)}).status_code == 422
     assert api_client_for(stella).get(url).status_code == 403
     assert api_client_for(mallory).get(url).status_code == 404

@@ -54,21 +54,24 @@ def get_issue_key() -> str:
     return issue_url.partition("/issue/")[2].partition("/")[0] or issue_url.rpartition("/")[2]
 
 
-def close_issue(outside, slug: str, *, dropped: bool = False) -> None:
+def close_issue(simulators, slug: str, *, dropped: bool = False) -> None:
     """Close the issue in the simulated tracker."""
     if slug == "github":
         reason = "not_planned" if dropped else "completed"
-        outside.run_action(slug, "close", repository=REPOSITORY, number=get_issue_key(), reason=reason)
+        simulators.run_action(slug, "close", repository=REPOSITORY, number=get_issue_key(), reason=reason)
     elif slug == "jira":
-        outside.run_action(
+        simulators.run_action(
             slug, "move", issue=get_issue_key(), status="Done", resolution="Won't Do" if dropped else "Done"
         )
     else:
-        outside.run_action(slug, "move", identifier=get_issue_key(), status="Canceled" if dropped else "Done")
+        simulators.run_action(slug, "move", identifier=get_issue_key(), status="Canceled" if dropped else "Done")
 
 
 def build_closed_webhook(slug: str) -> tuple[dict[str, Any], str]:
-    """Return the tracker's issue-closed payload and the name of its signature header."""
+    """Return the tracker's issue-closed payload and signature header name.
+
+    The status name is German to show that only the status category matters.
+    """
     now = database_now().isoformat()
     if slug == "github":
         issue = {"number": int(get_issue_key()), "state": "closed", "state_reason": "completed", "closed_at": now}
@@ -99,7 +102,7 @@ def test_webhook_closes_task_immediately(slug, task, incident):
     task.refresh_from_db()
     assert (task.state, task.is_closed_externally) == ("done", True)
     (event,) = Event.objects.filter(kind="checklist.item_closed_outside")
-    assert event.text.startswith(f"{connection.name} says “")
+    assert event.text.startswith(f"Closed in {connection.name} with status “")
     (follow_up,) = [entry for entry in list_follow_ups(incident) if entry.title == "Check the key"]
     assert (follow_up.completed_at, follow_up.evidence) == (event.occurred_at, Notification.objects.get().external_url)
 
@@ -107,7 +110,8 @@ def test_webhook_closes_task_immediately(slug, task, incident):
 def test_polling_detects_closed_issue(slug, task, provider_simulators):
     assert tracked_tasks.poll_due_issues() == 0
     close_issue(provider_simulators, slug, dropped=True)
-    assert tracked_tasks.poll_due_issues() == 0, "each issue is read once in ten minutes"
+    assert tracked_tasks.poll_due_issues() == 0, "each issue is polled at most once every ten minutes"
+    # Bypass that rate limit.
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("apps.accounts.attempt_counter.get_count", lambda key: 0)
         patch.setattr("apps.accounts.attempt_counter.increment", lambda key, window: 1)
@@ -126,7 +130,7 @@ def test_reopened_task_ignores_earlier_tracker_close(slug, task, ian, provider_s
     task.refresh_from_db()
     assert task.state == "open"
     assert checklists.close_from_tracker(task, closed_at=database_now() + timedelta(seconds=1), **close_kwargs), (
-        "closed there again"
+        "a later close in the tracker applies"
     )
 
 

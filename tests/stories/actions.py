@@ -33,8 +33,8 @@ def declare(page: Page, title: str) -> str:
     """Declare an incident and return its path."""
     if not page.url.endswith("/incidents/new/"):
         page.goto(str(httpx.URL(page.url).join("/incidents/new/")))
-    page.get_by_label("What is broken").fill(title)
-    page.get_by_role("button", name="Declare the incident").click()
+    page.get_by_label("Title").fill(title)
+    page.get_by_role("button", name="Declare incident").click()
     expect(page.get_by_role("heading", level=1)).to_have_text(title)
     return httpx.URL(page.url).path
 
@@ -50,7 +50,7 @@ def propose(page: Page, **inputs: str) -> str:
 
 
 def accept_losses(page: Page, service_name: str = "portal") -> None:
-    """Tick the acceptance boxes and type the service name, if the plan requires them."""
+    """Check the data loss boxes and type the service name, if the plan requires them."""
     for control in page.get_by_role("checkbox", name=re.compile("^I accept")).all():
         control.check()  # break-glass has one box per loss
     if (control := page.get_by_label(re.compile("^Type the service name"))).count():
@@ -58,7 +58,7 @@ def accept_losses(page: Page, service_name: str = "portal") -> None:
 
 
 def approve(page: Page, service_name: str = "portal") -> None:
-    """Accept any losses and press Approve; on a phone, open the approval sheet first."""
+    """Accept any data loss and click Approve; on a phone, open the approval sheet first."""
     if (sheet_link := page.locator(".actionbar").get_by_role("link", name=re.compile("^Approve"))).is_visible():
         sheet_link.click()
     accept_losses(page, service_name)

@@ -80,17 +80,17 @@ class DemoUsers:
 
     def open_anonymous(self, path: str = "/", **context_options: Any) -> Page:
         """Return a page for an anonymous visitor."""
-        page = self._open_monitored_page(self._get_context("somebody", **{**DESKTOP, **context_options}), "somebody")
+        page = self._open_monitored_page(self._get_context("anonymous", **{**DESKTOP, **context_options}), "anonymous")
         page.goto(self.url + path)
         return page
 
     def token(self, role: str, *, team: str = TEAM) -> str:
         """Create an API token on the user's profile page and return it."""
         with self.open(role, "/profile/", team=team) as page:
-            page.get_by_label("What it is for").fill("stories")
+            page.get_by_label("Token name").fill("stories")
             for checkbox in page.get_by_role("checkbox").all():
                 checkbox.check()
-            page.get_by_role("button", name="Create the token").click()
+            page.get_by_role("button", name="Create token").click()
             return page.locator("[data-token]").inner_text().strip()
 
     def forget(self, *patterns: str) -> None:

@@ -138,7 +138,7 @@ def eventually(
     condition: Callable[[], Any],
     *,
     within: float = 30.0,
-    description: str | Callable[[], str] = "it",
+    description: str | Callable[[], str] = "the condition",
     interval: float = 0.1,
 ) -> Any:
     """Poll `condition()` and return its first truthy result. Raise AssertionError after `within` seconds."""
@@ -148,5 +148,5 @@ def eventually(
             return outcome
         time.sleep(interval)  # other processes can only be polled
     raise AssertionError(
-        f"Within {within:.0f} s there was no {description() if callable(description) else description}"
+        f"Timed out after {within:.0f}s waiting for {description() if callable(description) else description}"
     )

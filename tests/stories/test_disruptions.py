@@ -33,6 +33,7 @@ def test_rollback_survives_plan_change_and_web_process_failures(cast: DemoUsers,
     approver.goto(demo.url + path)
     assert_stale_page_disables_voting(approver, demo)
 
+    # Kill the web process during the run. Open pages must reconnect without reloading.
     incident_path = requester.locator(".strip-title").get_attribute("href") or ""
     token = cast.token("admin", team=TEAM_SETUP.team)
     observer = cast.open("technical-lead", incident_path, team=TEAM_SETUP.team)
@@ -44,31 +45,31 @@ def test_rollback_survives_plan_change_and_web_process_failures(cast: DemoUsers,
     approver.close()
     killed_pid = demo.send_signal("web", SIGKILL)
     demo.speed_up_propagation()
-    eventually(lambda: demo.pid("web") != killed_pid, within=90, description="new web process")
+    eventually(lambda: demo.pid("web") != killed_pid, within=90, description="a new web process")
     wait_for_state(requester, "succeeded")
     assert_live(requester)
-    assert all(page.evaluate(marker_check) for page, marker_check in marked_pages), "a page was loaded again"
+    assert all(page.evaluate(marker_check) for page, marker_check in marked_pages), "a page was reloaded"
     assert_timeline_has_no_gaps_or_duplicates(observer, demo, incident_path, token)
     cast.forget(*OUTAGE_ERROR_PATTERNS)
 
 
 def follow_advice_to_proposal(phone: Page) -> None:
     """The user answers the advice questions and picks an option; the decision is recorded in the timeline."""
-    phone.get_by_label("What is broken").fill("Messages do not arrive")
-    phone.get_by_text("Not sure how bad?").click()
-    phone.locator("#judged").get_by_text("Requests fail", exact=True).click()
-    expect(phone.locator("#judged").get_by_role("radio", name="Requests fail")).to_be_checked()
-    phone.get_by_role("button", name="Declare the incident").click()
+    phone.get_by_label("Title").fill("Messages do not arrive")
+    phone.get_by_text("Not sure about the severity?").click()
+    phone.locator("#judged").get_by_text("Request errors", exact=True).click()
+    expect(phone.locator("#judged").get_by_role("radio", name="Request errors")).to_be_checked()
+    phone.get_by_role("button", name="Declare incident").click()
 
     advice = phone.locator("#advice")
-    expect(advice).to_contain_text("Requests fail")  # answered on the declare form
-    expect(advice.locator(".advised")).to_contain_text("No fix is in sight")
-    advice.get_by_text("What you see", exact=True).click()
-    advice.get_by_text("Within 15 min", exact=True).click()
-    expect(advice.locator(".advised")).to_contain_text("A fix takes 15 min")
+    expect(advice).to_contain_text("Request errors")  # answered on the declare form
+    expect(advice.locator(".advised")).to_contain_text("A fix has no ETA")
+    advice.get_by_text("Triage", exact=True).click()
+    advice.get_by_text("Within 15m", exact=True).click()
+    expect(advice.locator(".advised")).to_contain_text("A fix takes 15m")
     advice.locator(".advised").get_by_role("button", name=re.compile("^Propose rollback to")).click()
 
-    expect(phone.locator("main")).to_contain_text("What you decided is in the incident's timeline")
+    expect(phone.locator("main")).to_contain_text("Decision and reason added to the incident timeline")
     expect(phone.get_by_role("button", name="Request approval")).to_be_visible()
 
 
@@ -76,18 +77,17 @@ def assert_plan_change_blocks_approval(requester: Page, approver: Page, demo: De
     """The approver is notified immediately, cannot approve the stale plan and can view the diff."""
     marker_check = mark_document(approver)
     provider_info = demo.outside.describe()["vercel"]["organisations"]["pulse"]
-    project, live_deployment = (
-        provider_info["settings"]["project_id"],
-        _get_live_deployment(demo, provider_info["settings"]["project_id"]),
-    )
+    project = provider_info["settings"]["project_id"]
+    live_deployment = _get_live_deployment(demo, project)
     demo.outside.run_action("vercel", "push", project=project, version="v9.0.0")  # a concurrent release
     find_visible(requester, "button", "^Update plan").click()
-    expect(requester.get_by_text("Plan updated. Earlier votes were cleared.")).to_be_visible()
-    expect(approver.locator("#rb-vote").get_by_text("The plan changed while you read.")).to_be_visible()
+    expect(requester.get_by_text("Plan updated. Previous approvals were cleared.")).to_be_visible()
+    expect(approver.locator("#rb-vote").get_by_text("The plan changed while you were reviewing it.")).to_be_visible()
     expect(approver.get_by_role("button", name=re.compile("^Approve"))).to_have_count(0)
     assert approver.evaluate(marker_check)
-    approver.get_by_role("link", name="See the difference").click()
-    expect(approver.locator(".difference")).to_contain_text("Step 2 has changed")
+    approver.get_by_role("link", name="View changes").click()
+    expect(approver.locator(".difference")).to_contain_text("Step 2 changed")
+    # Restore the original deployment for the rest of the test.
     demo.outside.run_action("vercel", "move", project=project, deployment=live_deployment)
     find_visible(requester, "button", "^Update plan").click()
     expect(requester.locator("main")).to_contain_text("updated the plan")
@@ -118,14 +118,14 @@ def assert_timeline_has_no_gaps_or_duplicates(observer: Page, demo: Demo, incide
     expect(observer.locator("main")).to_contain_text("Succeeded: Roll back messages")
     latest_seq = _get_latest_seq(demo, incident_path, token)
     streamed_ids = _get_entry_ids(observer)
-    assert sorted(set(streamed_ids), reverse=True) == sorted(streamed_ids, reverse=True), "something is shown twice"
+    assert sorted(set(streamed_ids), reverse=True) == sorted(streamed_ids, reverse=True), "an entry is duplicated"
     assert max(map(_parse_seq, streamed_ids)) <= latest_seq
     seqs = [_parse_seq(entry_id) for entry_id in streamed_ids]
     observer.reload()
     reloaded_ids = [
         entry_id for entry_id in _get_entry_ids(observer) if min(seqs) <= _parse_seq(entry_id) <= max(seqs)
     ]  # new events may arrive
-    assert streamed_ids == reloaded_ids, "something is missing"
+    assert streamed_ids == reloaded_ids, "an entry is missing"
 
 
 def _parse_seq(entry_id: str) -> int:
@@ -144,7 +144,7 @@ def _get_live_deployment(demo: Demo, project: str) -> str:
 
 def _get_entry_ids(page: Page) -> list[str]:
     """Return the timeline entry IDs in order, read in one call because new events shift them."""
-    ids: list[str] = page.eval_on_selector_all('[id^="entry-"]', "all => all.map(one => one.id)")
+    ids: list[str] = page.eval_on_selector_all('[id^="entry-"]', "entries => entries.map(entry => entry.id)")
     return ids
 
 

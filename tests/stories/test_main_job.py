@@ -41,7 +41,7 @@ def test_rollback_flow_from_alert_to_roll_forward(cast: DemoUsers, demo: Demo) -
     demo.speed_up_propagation()
 
     wait_for_state(commander, "succeeded")
-    assert commander.evaluate(marker_check), "the page was loaded again"
+    assert commander.evaluate(marker_check), "the page was reloaded"
     assert_state_after_rollback(commander, demo)
     roll_forward(commander, cast, demo)
     assert_list_and_filters(commander, path)
@@ -53,7 +53,7 @@ def assert_incident_summary(page: Page) -> None:
     expect(card).to_contain_text("Share links fail for agencies")
     expect(card).to_contain_text("Suspect release")
     expect(card.locator("dd").first).to_contain_text("v2.31.0")
-    expect(card).to_contain_text("Recovery deadline in")
+    expect(card).to_contain_text("RTO expires in")
     assert card.locator("count-down").count() >= 1
     expect(page.locator(".button.primary:visible")).to_have_count(1)
     expect(find_visible(page, "link", "^Propose rollback to v2.30.4")).to_be_visible()
@@ -66,21 +66,21 @@ def assert_plan_content(page: Page) -> None:
         "Roll back portal to v2.30.4 in production?",
         "v2.31.0",
         "v2.30.4",
-        "What is not rolled back",
+        "Not rolled back",
         "SHARE_SIGNING_KEY_ID",
-        "What will happen, 11 steps",
+        "Plan (11 steps)",
         "LaunchDarkly",
         "Vercel",
         "Upstash",
-        "How to undo",
+        "Undo",
         "disruptive",
-        "done at about",
-        "before the recovery deadline",
+        "Estimated to finish at",
+        "before the RTO",
         "0 of 2 approvals",
         "Founder",
         "Client Success Lead",
         "left to decide",
-        "The window: since",
+        "Data loss window: since",
     ):
         expect(content).to_contain_text(expected_text)
     with page.expect_request(re.compile("/plan/$")) as request_info:
@@ -93,12 +93,14 @@ def assert_denial_reasons_shown(page: Page, cast: DemoUsers, path: str) -> None:
     expect(page.locator("#rb-vote")).to_contain_text("You cannot approve your own request.")
     expect(page.get_by_role("button", name=re.compile("^Approve"))).to_have_count(0)
     with cast.open("technical-lead", path) as lead:
-        expect(lead.locator("#rb-vote")).to_contain_text("This needs Founder or Client Success Lead")
+        expect(lead.locator("#rb-vote")).to_contain_text(
+            "This request needs approval from Founder or Client Success Lead"
+        )
 
 
 def assert_approvers_notified(demo: Demo, path: str) -> None:
     """A message with the link is posted to the team's Slack channel."""
-    eventually(lambda: path in str(demo.outside.state("slack")), description="message with the link")
+    eventually(lambda: path in str(demo.outside.state("slack")), description="a Slack message with the link")
 
 
 def assert_approval_fits_phone_screen(page: Page) -> None:
@@ -111,6 +113,7 @@ def assert_approval_fits_phone_screen(page: Page) -> None:
         assert box["y"] + box["height"] <= bar["y"], f"{selector} is under the bar"
     buttons = [find_visible(page, "link", name) for name in ("^Reject", "^Approve")]
     sizes = [button.bounding_box() for button in buttons]
+    # Touch targets are at least 48 px high and 16 px apart.
     assert all(size["height"] >= 48 for size in sizes)
     assert sizes[1]["x"] - sizes[0]["x"] - sizes[0]["width"] >= 16
     assert fits_viewport_width(page)
@@ -126,7 +129,7 @@ def assert_run_updates_live(page: Page) -> None:
     expect(traffic_step.locator(".lamps")).to_contain_text("Requested")
     expect(traffic_step.locator('[data-lamp="lit"]').nth(1)).to_be_visible()  # accepted, and possibly already serving
     expect(traffic_step).to_contain_text("share.motion-mavericks.example")
-    expect(traffic_step).to_contain_text("Gives up at")
+    expect(traffic_step).to_contain_text("Times out at")
     expect(traffic_step.get_by_role("log")).to_contain_text("POST /vercel/v1/projects/prj_portal/rollback/")
     assert traffic_step.locator("elapsed-time").count() >= 1
     expect(page.locator("[data-live]")).to_have_attribute("data-live", "live")
@@ -140,7 +143,7 @@ def assert_state_after_rollback(page: Page, demo: Demo) -> None:
     assert {step.get_attribute("data-state") for step in page.locator("[data-step]").all()} == {"succeeded"}
     expect(page.locator("[data-pinned]")).to_contain_text("New releases of portal are blocked")
     expect(page.locator("#rb-deeds").get_by_role("button")).to_have_count(0)
-    assert demo.get_served_deployment() == "dpl_4Hc9nWbK"
+    assert demo.get_served_deployment() == "dpl_4Hc9nWbK"  # the demo's v2.30.4
     assert page.title().startswith("✓")
     chart_description = page.locator("#rb-seen desc").text_content() or ""
     for annotation in ("v2.31.0", "Approved", "Rollback sent"):
@@ -184,11 +187,11 @@ def assert_list_and_filters(page: Page, path: str) -> None:
     total_rows = page.locator("tbody tr").count()
     assert total_rows >= 2
     page.get_by_label("Search").fill("v2.30.4")
-    page.get_by_role("button", name="Show").click()
+    page.get_by_role("button", name="Filter").click()
     expect(page.locator("tbody tr")).not_to_have_count(total_rows)
     expect(page.locator(f'tbody a[href="{path}"]')).to_have_count(1)
-    page.get_by_label("State").select_option("failed")
-    page.get_by_role("button", name="Show").click()
-    expect(page.get_by_text("No rollback fits these filters.")).to_be_visible()
+    page.get_by_label("Status").select_option("failed")
+    page.get_by_role("button", name="Filter").click()
+    expect(page.get_by_text("No rollbacks match these filters")).to_be_visible()
     page.get_by_role("link", name="Rollback log").click()
     expect(page.locator(f'tbody a[href="{path}"]')).to_have_count(1)

@@ -49,7 +49,7 @@ def test_every_reachable_page_is_accessible_and_fits_a_phone(cast: DemoUsers, de
 
 def list_page_issues(page: Page) -> list[str]:
     """Return the page's issues at phone size. The gallery covers components on desktop, light and dark."""
-    page.eval_on_selector_all(".fold-on-phone", "all => all.forEach(one => (one.open = true))")
+    page.eval_on_selector_all(".fold-on-phone", "folds => folds.forEach(fold => (fold.open = true))")
     return [
         *list_accessibility_issues(page, AXE_STRUCTURE_RULES),
         *([] if fits_viewport_width(page) else ["is wider than a phone"]),
@@ -68,7 +68,7 @@ def crawl(page: Page, url: str) -> Iterator[str]:
         assert response is not None
         assert response.status == 200, f"{path}: {response.status}"
         yield path
-        links = page.eval_on_selector_all("a[href]", "all => all.map(one => one.href)")
+        links = page.eval_on_selector_all("a[href]", "links => links.map(link => link.href)")
         pending_paths += [link.removeprefix(url).partition("#")[0] for link in links if link.startswith(url + "/")]
         pending_paths = [link for link in pending_paths if link and not EXCLUDED_PATHS_RE.search(link)]
 

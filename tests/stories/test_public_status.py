@@ -42,28 +42,27 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     commander = cast.open("incident-commander")
     declare(commander, "Shared folders are empty")
     initial_count = len(list_emails(demo))
+    # Subscribe and confirm.
     page = cast.open_anonymous(STATUS_PATH)
-    page.get_by_role("link", name="Get updates by email").click()
-    page.get_by_label("Mail address").fill(SUBSCRIBER_EMAIL)
-    page.get_by_role("button", name="Ask for the mails").click()
+    page.get_by_role("link", name="Subscribe to updates").click()
+    page.get_by_label("Email address").fill(SUBSCRIBER_EMAIL)
+    page.get_by_role("button", name="Subscribe").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
-    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], description="a question in her mailbox")[
-        0
-    ]
+    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], description="the confirmation email")[0]
     page.goto(re.search(r"http://\S+", confirmation_email["text"])[0])  # type: ignore[index]
     assert_accessible(page)
-    page.get_by_role("button", name="Yes, mail me").click()
-    expect(page.get_by_text("It is kept.")).to_be_visible()
-    commander.get_by_label("For whom").select_option("public")
-    commander.get_by_label("Status update", exact=True).fill("We are looking into it.")
-    commander.get_by_role("button", name="Post the update").click()
-    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update in her mailbox")[
-        0
-    ]
-    assert "We are looking into it." in update_email["text"]
+    page.get_by_role("button", name="Confirm subscription").click()
+    expect(page.get_by_text("Subscription saved.")).to_be_visible()
+    # A public update is emailed to the subscriber.
+    commander.get_by_label("Audience").select_option("public")
+    commander.get_by_label("Status update", exact=True).fill("Some folders fail to load.")
+    commander.get_by_role("button", name="Post update").click()
+    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update email")[0]
+    assert "Some folders fail to load." in update_email["text"]
+    # Unsubscribe through the link in that email.
     page.goto(re.search(r"<(.+)>", update_email["headers"]["List-Unsubscribe"])[1])  # type: ignore[index]
-    page.get_by_role("button", name="End these mails").click()
-    expect(page.get_by_role("heading", level=1)).to_have_text("You get no more of these mails")
+    page.get_by_role("button", name="Unsubscribe").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("You have been unsubscribed")
 
 
 @contextmanager
@@ -90,10 +89,11 @@ def application(html: str, csp: str) -> Iterator[str]:
 def test_embedded_notice_is_shown_and_never_blocks_host_page(cast: DemoUsers, demo: Demo) -> None:
     page = cast.open_anonymous(STATUS_PATH)
     assert_accessible(page)
+    # The host page renders whether or not the portal is reachable.
     for portal_url, notice_count in ((demo.url, 1), ("http://localhost:1", 0)):
         csp = f"default-src 'none'; script-src {portal_url}; connect-src {portal_url}"
         with application(HOST_PAGE_HTML.format(portal_url, 'data-status="motion-mavericks"'), csp) as url:
             page.goto(url)
             expect(page.get_by_role("heading", name="Shop")).to_be_visible()
-            expect(page.get_by_text("We are working on it")).to_have_count(notice_count)
+            expect(page.get_by_text("Ongoing incident:")).to_have_count(notice_count)
     cast.forget("localhost:1", "ERR_", "favicon")

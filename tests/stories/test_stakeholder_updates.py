@@ -17,7 +17,7 @@ from tests.stories.demo import Demo, eventually
 
 TEAM_SETUP = TEAM_SETUPS["partpulse"]
 CANARY = "canary-4711 the database password is in the wiki"
-UPDATE = "We know, and we are putting the previous version back."
+UPDATE = "We are aware of the issue and are restoring the previous version."
 LOGIN, DASHBOARD = "A user can log in.", "The dashboard loads."
 PDF, REPORT = "PDF generation works, if it is in use.", "Write the incident report"
 
@@ -33,9 +33,9 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     fetched_urls: list[str] = []
     stakeholder.on("response", lambda response: fetched_urls.append(response.url))
     commander.get_by_label("Note", exact=True).fill(CANARY)
-    commander.get_by_role("button", name="Keep the note").click()
+    commander.get_by_role("button", name="Add note").click()
     commander.get_by_label("Status update", exact=True).fill(UPDATE)
-    commander.get_by_role("button", name="Post the update").click()
+    commander.get_by_role("button", name="Post update").click()
     expect(stakeholder.get_by_text(UPDATE)).to_be_visible()
 
     plan_path = propose(commander)
@@ -46,13 +46,14 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     reload_until_state(commander, "running")
     find_visible(commander, "button", "^Pause").click()
     reload_until_state(commander, "paused")
-    expect(commander.get_by_text("No step will start until somebody resumes")).to_be_visible()
+    expect(commander.get_by_text("No steps will start until the run is resumed")).to_be_visible()
     publish_new_revision(cast)
     demo.speed_up_propagation()
     find_visible(commander, "button", "^Resume").click()
     expect(stakeholder.locator("#status")).to_have_attribute("data-phase", "monitoring", timeout=RUN_TIMEOUT_MS)
     reload_until_state(commander, "succeeded")
-    expect(commander.locator('[data-step="3"]')).to_contain_text("The application loads")
+    # The run keeps the step name of its original revision.
+    expect(commander.locator('[data-step="3"]')).to_contain_text("Check that the application loads")
     assert stakeholder.evaluate(marker_check)
     assert_no_internal_leak(
         stakeholder, fetched_urls, [demo.url + internal_path for internal_path in (path, f"{path}timeline/", plan_path)]
@@ -61,7 +62,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
 
     complete_checklist_together(cast, commander, plan_path)
     commander.goto(f"{demo.url}{path}timeline/")
-    for expected_text in (f"Omar Haddad ticked: {LOGIN}", f"Marcus Reyes ruled out as not applicable: {PDF}"):
+    for expected_text in (f"Omar Haddad completed: {LOGIN}", f"Marcus Reyes marked as not applicable: {PDF}"):
         expect(commander.locator("main")).to_contain_text(expected_text)
 
 
@@ -70,12 +71,12 @@ def publish_new_revision(cast: DemoUsers) -> None:
     with cast.open(
         "reliability-partner", "/playbooks/partpulse-dashboard-rollback/draft/", team=TEAM_SETUP.team
     ) as partner:
-        editor = partner.get_by_label("Playbook, as YAML")
-        editor.fill(editor.input_value().replace("The application loads", "The first page loads"))
-        partner.get_by_label("What changed and why").fill("Say what people look at.")
+        editor = partner.get_by_label("Playbook YAML")
+        editor.fill(editor.input_value().replace("Check that the application loads", "The first page loads"))
+        partner.get_by_label("Change description").fill("Rename a step.")
         expect(partner.locator(".difference").first).to_contain_text("The first page loads")
         partner.get_by_role("button", name=re.compile("^Publish revision")).click()
-        expect(partner.locator(".page-head")).to_contain_text(re.compile(r"Revision \d+ is published"))
+        expect(partner.locator(".page-head")).to_contain_text(re.compile(r"Revision \d+ published"))
 
 
 def assert_no_internal_leak(stakeholder: Page, fetched_urls: list[str], internal_urls: list[str]) -> None:
@@ -90,7 +91,10 @@ def assert_no_internal_leak(stakeholder: Page, fetched_urls: list[str], internal
 
 
 def complete_checklist_together(cast: DemoUsers, commander: Page, plan_path: str) -> None:
-    """An item checked off by one user, with or without JavaScript, updates live for the others."""
+    """An item checked off by one user, with or without JavaScript, updates live for the others.
+
+    In the demo data, the commander is Marcus Reyes and the on-call engineer is Omar Haddad.
+    """
     on_call = cast.open(TEAM_SETUP.approvers[0], plan_path, team=TEAM_SETUP.team, phone=True)
     marker_check = mark_document(on_call)
     mark_item(commander, "Done", DASHBOARD)
@@ -103,7 +107,7 @@ def complete_checklist_together(cast: DemoUsers, commander: Page, plan_path: str
     find_checklist_item(on_call, REPORT).get_by_role("link", name=re.compile("Add note or evidence")).click()
     on_call.get_by_role("radio", name="Done").check()
     on_call.get_by_label(re.compile("Evidence")).fill("report 4711")
-    on_call.get_by_role("button", name="Keep it").click()
+    on_call.get_by_role("button", name="Save result").click()
     expect(find_checklist_item(on_call, REPORT)).to_contain_text("Evidence: report 4711")
 
 

@@ -32,7 +32,7 @@ class JournalEntry:
     fault: str = ""
 
     def __str__(self) -> str:
-        summary = f"{self.method} {self.path} → {self.status or 'no answer'}"
+        summary = f"{self.method} {self.path} → {self.status or 'no response'}"
         return summary + (f" [{self.fault}]" if self.fault else "") + (f" = {self.effect}" if self.effect else "")
 
 
@@ -78,7 +78,7 @@ class HeldRequest:
 
     def wait(self, timeout: float = 120.0) -> None:
         """Wait until the request arrives. Raises AssertionError on timeout."""
-        assert self.arrived.wait(timeout), "Nobody asked for a change."
+        assert self.arrived.wait(timeout), "No write request arrived."
 
 
 class FakeProvider:
@@ -147,20 +147,20 @@ class FakeProvider:
     def handle(self, handler: BaseHTTPRequestHandler) -> None:
         """Handle one request: add it to the journal, apply any matching fault and respond."""
         entry = _read_request(handler, self.prefix)
-        self._keep_waiting(entry)
+        self._wait_if_held(entry)
         if self.stopped.is_set():
             return _reset_connection(handler)
         with self.lock:
-            fault = self._fault_for(entry)
+            fault = self._consume_fault(entry)
             self.journal.append(entry)
             entry.fault = fault.kind if fault else ""
             fails_before_effect = fault and not fault.kind.endswith("_after")
             response = self._route_request(entry) if not fails_before_effect else FakeResponse()
         if fault is None:
             return _send_response(handler, entry, response)
-        return self._misbehave(handler, entry, fault, response)
+        return self._respond_with_fault(handler, entry, fault, response)
 
-    def _keep_waiting(self, entry: JournalEntry) -> None:
+    def _wait_if_held(self, entry: JournalEntry) -> None:
         with self.lock:
             hold = self.holds.pop(0) if self.holds and self.is_write(entry) else None
         if hold:
@@ -172,14 +172,14 @@ class FakeProvider:
             FakeResponse(404, {"error": "outside of the prefix"}) if entry.path.startswith("!") else self.respond(entry)
         )
 
-    def _fault_for(self, entry: JournalEntry) -> Fault | None:
+    def _consume_fault(self, entry: JournalEntry) -> Fault | None:
         for fault in self.faults:
             if fault.times > 0 and fault.when(entry):
                 fault.times -= 1
                 return fault
         return None
 
-    def _misbehave(
+    def _respond_with_fault(
         self, handler: BaseHTTPRequestHandler, entry: JournalEntry, fault: Fault, response: FakeResponse
     ) -> None:
         kind = fault.kind.removesuffix("_after")
@@ -204,10 +204,10 @@ def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> Thread
         protocol_version = "HTTP/1.1"
         timeout = 70
 
-        def _any(self) -> None:
+        def _dispatch(self) -> None:
             provider.handle(self)
 
-        do_GET = do_HEAD = do_POST = do_PATCH = do_PUT = do_DELETE = _any
+        do_GET = do_HEAD = do_POST = do_PATCH = do_PUT = do_DELETE = _dispatch
 
         def log_message(self, *_: Any) -> None:
             """Suppress logging; the journal records every request."""
