@@ -26,6 +26,7 @@ steps: [{name: Put it back, human: By hand., usual_seconds: 60}]
 
 @pytest.fixture
 def playbook(environment):
+    """Return a published drill-only playbook whose monthly drill is overdue."""
     draft = playbooks.create_draft(environment.organisation, by=SYSTEM, content=PLAYBOOK_YAML)
     playbooks.publish(draft, by=SYSTEM, comment="For the test")
     drilled_playbook = Playbook.objects.select_related("published").get(slug="by-hand")

@@ -44,6 +44,7 @@ def test_calendar_uses_playbook_interval_until_drill_is_planned(playbook, ian):
     (upcoming,) = list_upcoming(playbook.organisation)
     assert upcoming.is_overdue(timezone.localdate())
     day = timezone.localdate() + timedelta(days=3)
+    # Planning again reschedules the existing drill instead of adding another.
     lifecycle.plan(playbook, by=ian, day=timezone.localdate())
     lifecycle.plan(playbook, by=ian, day=day, leader=ian)
     (upcoming,) = list_upcoming(playbook.organisation)
@@ -54,12 +55,12 @@ def test_calendar_uses_playbook_interval_until_drill_is_planned(playbook, ian):
 
 
 def test_drill_never_runs_in_production(playbook, environment, staging, ian):
-    with pytest.raises(ApplicationError, match="in production"):
+    with pytest.raises(ApplicationError, match="is a production environment"):
         lifecycle.start(playbook, by=ian, environment=environment)
     drill = lifecycle.start(playbook, by=ian, environment=staging)
-    with pytest.raises(ApplicationError, match="only for practice"):
+    with pytest.raises(ApplicationError, match="is for drills only"):
         propose(drill.incident, playbook, ian, environment)
-    with pytest.raises(ApplicationError, match="under way"):
+    with pytest.raises(ApplicationError, match="already in progress"):
         lifecycle.start(playbook, by=ian, environment=staging)
 
 
@@ -77,6 +78,7 @@ def test_drill_is_rejected_if_connection_reaches_production(environment, staging
     )
     with pytest.raises(ApplicationError, match=r"“Vercel”.*would change production"):
         lifecycle.start(rollback_playbook, by=ian, environment=staging)
+    # With its own hosting project, staging no longer reaches production.
     deployments.change_environment(staging, by=SYSTEM, connections={"hosting": practice_hosting})
     assert lifecycle.start(rollback_playbook, by=ian, environment=staging).state == "under_way"
 
@@ -101,8 +103,9 @@ def test_steps_are_timed_and_closing_schedules_next_drill(playbook, staging, ian
     drill = lifecycle.start(playbook, by=ian, environment=staging)
     run = propose(drill.incident, playbook, ian, staging)
     loop.advance(run.pk)
-    with pytest.raises(ApplicationError, match="under way"):
+    with pytest.raises(ApplicationError, match="rollback is in progress"):
         lifecycle.close(drill, by=ian, outcome="worked", lessons="None")
+    # Mark the manual step as done so that the run finishes.
     requests.request_adoption(run, 1, by=ian, reason="Done", evidence="Seen")
     loop.advance(run.pk)
     (timed,) = list_run_timings(drill.incident)
@@ -122,11 +125,11 @@ def test_chat_is_reminded_once_of_upcoming_and_missed_drills(playbook, environme
     deployments.change_environment(environment, by=SYSTEM, connections={"chat": chat})
     playbook.last_drilled_at = timezone.now() - timedelta(days=40)
     playbook.save()
-    assert (reminders.send_reminders(), reminders.send_reminders()) == (1, 0)
-    assert "and was not" in Notification.objects.get().text
+    assert (reminders.send_reminders(), reminders.send_reminders()) == (1, 0)  # the second call sends nothing
+    assert "and is overdue" in Notification.objects.get().text
     lifecycle.plan(playbook, by=ian, day=timezone.localdate() + timedelta(days=2), leader=ian)
     assert reminders.send_reminders() == 1
-    assert f"{ian.name} leads" in Notification.objects.latest("created_at").text
+    assert f"Leader: {ian.name}." in Notification.objects.latest("created_at").text
 
 
 def test_calendar_feed_works_until_revoked(playbook, ian, client):
@@ -137,8 +140,8 @@ def test_calendar_feed_works_until_revoked(playbook, ian, client):
     lines = response.content.decode().split("\r\n")
     assert response["Content-Type"].startswith("text/calendar")
     assert (lines[0], lines[-2]) == ("BEGIN:VCALENDAR", "END:VCALENDAR")
-    assert lines.count("SUMMARY:Drill: Back by hand") >= 11
-    assert max(len(line.encode()) for line in lines) <= 75
+    assert lines.count("SUMMARY:Drill: Back by hand") >= 11  # monthly, for a year ahead
+    assert max(len(line.encode()) for line in lines) <= 75  # the iCalendar line limit
     calendar_feed.revoke(feed, by=ian)
     assert client.get(f"/drills{feed_path}").status_code == 404
     with pytest.raises(NotFoundError):
@@ -164,6 +167,7 @@ def test_api_plans_starts_and_cancels_drills(api_client_for, ian, playbook, envi
     assert (response.status_code, response.json()["leader"]["name"]) == (201, ian.name)
     assert api_client_for(ian).get("/drills/coming").json()["items"][0]["drill"] == response.json()["id"]
     payload = {"playbook": "by-hand", "environment": str(environment.pk)}
+    # Starting in production is rejected; staging is allowed.
     assert api_client_for(ian).post("/drills/practice", payload).status_code == 409
     drill_json = api_client_for(ian).post("/drills/practice", {**payload, "environment": str(staging.pk)}).json()
     assert api_client_for(ian).get(f"/drills/{drill_json['id']}").json()["runs"] == []

@@ -25,13 +25,19 @@ EXECUTIONS_PER_ROUND = 500
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of a campaign to a parser."""
-    parser.add_argument("--executions", type=int, default=200, help="rollbacks to run (200)")
-    parser.add_argument("--seed", type=int, default=None, help="repeats the choices of an earlier campaign")
-    parser.add_argument("--minutes", type=float, default=90.0, help="end it after so many minutes (90)")
-    parser.add_argument("--keep", type=Path, default=None, help="keep histories, journal and logs in this folder")
-    parser.add_argument("--environments", type=int, default=16, help="rollbacks at the same time (16)")
-    parser.add_argument("--production", type=float, default=0.02, help="share with production's clocks (0.02)")
-    parser.add_argument("--faults-per-second", type=float, default=0.5, help="of processes, servers and lines (0.5)")
+    parser.add_argument("--executions", type=int, default=200, help="number of rollbacks to run (default: 200)")
+    parser.add_argument("--seed", type=int, default=None, help="random seed, to repeat an earlier campaign")
+    parser.add_argument("--minutes", type=float, default=90.0, help="time limit in minutes (default: 90)")
+    parser.add_argument(
+        "--keep", type=Path, default=None, help="directory in which to keep histories, the journal and logs"
+    )
+    parser.add_argument("--environments", type=int, default=16, help="number of concurrent rollbacks (default: 16)")
+    parser.add_argument(
+        "--production", type=float, default=0.02, help="share of executions that use production timings (default: 0.02)"
+    )
+    parser.add_argument(
+        "--faults-per-second", type=float, default=0.5, help="rate of process, server and network faults (default: 0.5)"
+    )
 
 
 def run_command(options: argparse.Namespace) -> int:
@@ -46,17 +52,15 @@ def run_command(options: argparse.Namespace) -> int:
             if minutes <= 0:
                 break
             outcome = run_campaign(replace(config, minutes=minutes), _print_line)
-            execution_count, violation_count = (
-                execution_count + outcome.tally.executions,
-                violation_count + len(outcome.verdict["violations"]),
-            )
+            execution_count += outcome.tally.executions
+            violation_count += len(outcome.verdict["violations"])
             for line in format_report(outcome):
                 _print_line(line)
     except LauncherError as error:
         print(f"faults: {error}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
-        print("faults: stopped; nothing is left running.", file=sys.stderr)
+        print("faults: interrupted. All processes were stopped.", file=sys.stderr)
         return 130
     _print_line(f"{execution_count} of {options.executions} executions, {violation_count} violations")
     return 1 if violation_count or not execution_count else 0
@@ -69,10 +73,10 @@ def _iter_rounds(options: argparse.Namespace, seed: int) -> Iterator[CampaignCon
     for number, start in enumerate(starts):
         folder = keep / f"round-{number + 1}" if keep and len(starts) > 1 else keep
         yield CampaignConfig(
-            min(EXECUTIONS_PER_ROUND, options.executions - start),
-            seed + number,
-            options.minutes,
-            folder,
+            executions=min(EXECUTIONS_PER_ROUND, options.executions - start),
+            seed=seed + number,
+            minutes=options.minutes,
+            keep=folder,
             slots=options.environments,
             per_second=options.faults_per_second,
             production=options.production,

@@ -15,7 +15,7 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import lifecycle as approval_requests
 from apps.deployments.freezes import lifecycle as freezes
 from apps.providers.adapters.launchdarkly.provider import LaunchDarkly
 from apps.rollbacks import lifecycle
@@ -42,7 +42,7 @@ from tests.providers.factories import ConnectionFactory
 
 
 @register_scenario("answer-before-commit", ends="awaiting_approval")
-def a_webhook_and_a_vote_cannot_be_committed(trial: Trial) -> Evidence:
+def commit_fails_for_webhook_and_approval(trial: Trial) -> Evidence:
     """A webhook and an API approval arrive while the database cannot commit."""
     rollback = trial.stage.propose(build_playbook(CHAT_STEP))
     client = Client(raise_request_exception=False)
@@ -91,7 +91,7 @@ def _fail_commits(table: str) -> Iterator[None]:
 
 
 @register_scenario("gate-ignores-freeze", ends="running")
-def a_freeze_comes_before_the_call(trial: Trial) -> Evidence:
+def freeze_starts_before_first_call(trial: Trial) -> Evidence:
     """Rollbacks are frozen after the approval and before anything was sent."""
     rollback = trial.start_rollback(CHAT_STEP)
     freezes.freeze(trial.stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
@@ -121,9 +121,9 @@ def _cast_approval(rollback: Rollback, person: Person) -> None:
 @register_scenario("expired-votes-count", ends="awaiting_approval")
 def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     """The deciding vote blocks on the voter's row lock until the approval request has expired."""
-    original = questions.request_approval
+    original = approval_requests.request_approval
     with replace_attribute(
-        questions, "request_approval", lambda **kwargs: original(**{**kwargs, "expires_minutes": 2.5 / 60})
+        approval_requests, "request_approval", lambda **kwargs: original(**{**kwargs, "expires_minutes": 2.5 / 60})
     ):
         rollback = trial.stage.propose(build_playbook(CHAT_STEP))
     _cast_approval(rollback, trial.stage.ava)

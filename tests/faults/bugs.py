@@ -65,7 +65,7 @@ BUG_ENV_VAR = "SEEDED_BUG"
 
 @contextmanager
 def seed_bug(name: str) -> Iterator[None]:
-    """Switch a bug on in the database and in this process, and off again."""
+    """Enable a bug in the database and in this process for the duration of the block."""
     with ExitStack() as stack:
         for patch in (*BUGS[name].database, *BUGS[name].process):
             stack.enter_context(patch())
@@ -73,7 +73,7 @@ def seed_bug(name: str) -> Iterator[None]:
 
 
 def seed_from_environment() -> None:
-    """Switch on the process part of the bug that the environment names, for the life of this process."""
+    """Apply the process patches of the bug named in `SEEDED_BUG`, for the life of this process."""
     if name := os.environ.get(BUG_ENV_VAR):
         for patch in BUGS[name].process:
             patch().__enter__()
@@ -146,12 +146,12 @@ register_bug(3, "two-effects", "V1", database=[lambda: without_index("rollbacks_
 
 
 def _skip_observation(*_: Any) -> Observation:
-    return Observation(ObservedState.OTHER, "Nobody has looked.")
+    return Observation(ObservedState.OTHER, "Observation skipped.")
 
 
 def _assume_not_applied(*_: Any) -> reconciler.ReconcileVerdict:
     return reconciler.ReconcileVerdict(
-        AttemptState.RECONCILED_NOT_APPLIED, "No answer came, so it is sent again.", retryable=True
+        AttemptState.RECONCILED_NOT_APPLIED, "No response was received, so the request will be retried.", retryable=True
     )
 
 
@@ -286,7 +286,7 @@ def _refuse_on_error(vote: Callable[..., Any]) -> Callable[..., Any]:
         try:
             return vote(*args, **kwargs)
         except DatabaseError:
-            raise ApplicationError("The database was not reached. Nothing was approved.") from None
+            raise ApplicationError("The database is unavailable. Nothing was approved.") from None
 
     return wrapper
 

@@ -84,7 +84,7 @@ def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> Campaign
     started_at = time.monotonic()
     keep = config.keep
     with running_rig(config.slots, throwaway=config.throwaway, keep=keep, crowd=config.crowd) as rig:
-        log(f"Everything runs after {time.monotonic() - started_at:.0f} s. Evidence: {keep or rig.folder}")
+        log(f"All processes started in {time.monotonic() - started_at:.0f}s. Evidence: {keep or rig.folder}")
         tally = Tally(History(rig.folder / "history" / "faults.jsonl", "campaign"))
         clients = Clients(rig.port, History(rig.folder / "history" / "clients.jsonl", "clients"))
         witness = rig.folder / "witness"
@@ -94,12 +94,12 @@ def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> Campaign
             LivenessProbe(rig) as pulse,
             Viewers(rig, witness, VIEWERS, config.seed) as viewers,
         ):
-            crew = CampaignContext(rig, clients, watch, tally, config.seed)
-            scaled = 0
+            context = CampaignContext(rig, clients, watch, tally, config.seed)
+            scaled_count = 0
             for production, numbers in config.parts:
-                scaled = tally.executions if production else 0
+                scaled_count = tally.executions if production else 0
                 if time.monotonic() - started_at < config.minutes * 60:
-                    _run_phase(config, crew, production, numbers, log)
+                    _run_phase(config, context, production, numbers, log)
             wait_for_notices(rig)
             viewers.wait_until_caught_up(VIEWER_CATCH_UP_SECONDS)
         verdict = kill_and_judge(rig, tally, keep_evidence=keep is not None)
@@ -109,8 +109,8 @@ def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> Campaign
         if config.restore:
             _check_restore(rig, clients, tally, verdict)
     failpoints = Counter(fault.what for fault in tally.faults if fault.kind == "F2")
-    slow = tally.executions - scaled if rig.production_from else 0
-    return CampaignResult(config, tally, verdict, time.monotonic() - started_at, failpoints, slow)
+    production_count = tally.executions - scaled_count if rig.production_from else 0
+    return CampaignResult(config, tally, verdict, time.monotonic() - started_at, failpoints, production_count)
 
 
 def _check_restore(rig: Rig, clients: Clients, tally: Tally, verdict: dict[str, Any]) -> None:
@@ -118,31 +118,31 @@ def _check_restore(rig: Rig, clients: Clients, tally: Tally, verdict: dict[str, 
     started_at = time.time()
     problems = find_problems(run_restore(rig, clients))
     verdict["violations"] += [{"check": "F20", "subject": "restore", "what": description} for description in problems]
-    tally.record_fault("F20", "a backup restored", started_at=started_at)
+    tally.record_fault("F20", "backup restored", started_at=started_at)
 
 
 def _run_phase(
-    config: CampaignConfig, crew: CampaignContext, production: bool, numbers: range, log: Callable[[str], None]
+    config: CampaignConfig, context: CampaignContext, production: bool, numbers: range, log: Callable[[str], None]
 ) -> None:
     """Run executions with one set of timings."""
     per_second = config.per_second / (PRODUCTION_FAULT_DIVISOR if production else 1.0)
     rng = random.Random(f"{config.seed}/{'production' if production else 'parts'}")
-    injector = Injector(crew.rig, crew.watch, crew.tally, rng, per_second)
+    injector = Injector(context.rig, context.watch, context.tally, rng, per_second)
     if production:
-        log(f"{len(numbers)} executions follow with production's clocks.")
-        crew.rig.use_production_timings()
-    crew.quiet.clear()
-    _run_with_faults(config, crew, injector, numbers, log)
+        log(f"Running {len(numbers)} executions with production timings.")
+        context.rig.use_production_timings()
+    context.quiet.clear()
+    _run_with_faults(config, context, injector, numbers, log)
 
 
 def _run_with_faults(
-    config: CampaignConfig, crew: CampaignContext, injector: Injector, numbers: range, log: Callable[[str], None]
+    config: CampaignConfig, context: CampaignContext, injector: Injector, numbers: range, log: Callable[[str], None]
 ) -> None:
     """Run all slots while the main thread injects faults, then heal them and wait for runs to settle."""
     tickets = TicketQueue(numbers)
     threads = [
-        threading.Thread(target=_run_slot, args=(crew, slot, tickets), name=slot.name, daemon=True)
-        for slot in crew.rig.slots
+        threading.Thread(target=_run_slot, args=(context, slot, tickets), name=slot.name, daemon=True)
+        for slot in context.rig.slots
     ]
     for thread in threads:
         thread.start()
@@ -150,39 +150,39 @@ def _run_with_faults(
     reports = itertools.count(1)
     report_number = next(reports)
     while any(thread.is_alive() for thread in threads):
-        injector.tick(quiet=crew.quiet.is_set())
+        injector.tick(quiet=context.quiet.is_set())
         if time.monotonic() > ends_at:
             tickets.stop()
-        if tickets.ending.is_set() and not crew.quiet.is_set():
-            crew.quiet.set()
+        if tickets.ending.is_set() and not context.quiet.is_set():
+            context.quiet.set()
             injector.heal_all()
         if time.monotonic() - started_at > report_number * 5:
             report_number = next(reports)
-            log(_format_progress(crew, threads, time.monotonic() - started_at))
+            log(_format_progress(context, threads, time.monotonic() - started_at))
         time.sleep(TICK_SECONDS)
-    crew.quiet.set()
+    context.quiet.set()
     injector.heal_all()
-    _wait_until_settled(crew.rig, injector)
+    _wait_until_settled(context.rig, injector)
 
 
-def _run_slot(crew: CampaignContext, slot: Slot, tickets: TicketQueue) -> None:
+def _run_slot(context: CampaignContext, slot: Slot, tickets: TicketQueue) -> None:
     while ticket := tickets.take():
         try:
-            if Execution(crew, slot, ticket).run():
+            if Execution(context, slot, ticket).run():
                 continue
-            crew.tally.record_retry()
+            context.tally.record_retry()
         except Exception:
-            crew.tally.record_anomaly(f"Execution {ticket.number} in {slot.name}: {traceback.format_exc()}")
+            context.tally.record_anomaly(f"Execution {ticket.number} in {slot.name}: {traceback.format_exc()}")
         if not tickets.requeue(ticket):
-            crew.tally.record_anomaly(f"Execution {ticket.number} was given up: it could not begin.")
+            context.tally.record_anomaly(f"Execution {ticket.number} was abandoned because it could not start.")
 
 
-def _format_progress(crew: CampaignContext, threads: list[threading.Thread], seconds: float) -> str:
+def _format_progress(context: CampaignContext, threads: list[threading.Thread], seconds: float) -> str:
     alive = sum(thread.is_alive() for thread in threads)
-    ends = ", ".join(f"{count} {state}" for state, count in crew.tally.ends.most_common())
+    ends = ", ".join(f"{count} {state}" for state, count in context.tally.ends.most_common())
     return (
-        f"{seconds:5.0f} s: {crew.tally.executions} executions ({ends}), {crew.tally.injected} faults, "
-        f"{alive} environments at work"
+        f"{seconds:5.0f}s: {context.tally.executions} executions ({ends}), {context.tally.injected} faults, {alive} "
+        "environments active"
     )
 
 
@@ -199,7 +199,7 @@ def _wait_until_settled(rig: Rig, injector: Injector) -> None:
         except psycopg.Error:
             pass  # Postgres is restarting
         time.sleep(0.3)
-    injector.tally.record_anomaly(f"Still moving after {SETTLE_SECONDS:.0f} s of peace: {active_runs}")
+    injector.tally.record_anomaly(f"Runs still active {SETTLE_SECONDS:.0f}s after the last fault: {active_runs}")
 
 
 def wait_for_notices(rig: Rig) -> None:
@@ -216,11 +216,11 @@ def kill_and_judge(rig: Rig, tally: Tally, *, keep_evidence: bool = False) -> di
         rig.kill(name)
     secrets = rig.databases.secrets
     canaries = {
-        "the database's password": secrets["DATABASE_PASSWORD"],
-        "the secret key": secrets["SECRET_KEY"],
-        "a token of Vercel": f"vercel_simulated_{rig.slots[0].name}",
-        "a token of Slack": f"xoxb-simulated-{rig.slots[0].name}",
-        "a person's token": rig.people[rig.slots[0].organisation]["founder"].token,
+        "database password": secrets["DATABASE_PASSWORD"],
+        "secret key": secrets["SECRET_KEY"],
+        "Vercel token": f"vercel_simulated_{rig.slots[0].name}",
+        "Slack token": f"xoxb-simulated-{rig.slots[0].name}",
+        "user API token": rig.people[rig.slots[0].organisation]["founder"].token,
     }
     witness = rig.folder / "witness"
     witness.mkdir(exist_ok=True)

@@ -50,7 +50,10 @@ class Clients:
     def post(
         self, f: str, user: User, path: str, body: dict[str, Any] | None, *, method: str = "POST", **value: Any
     ) -> ClientResponse:
-        """POST (or DELETE) until the response is definite; the Idempotency-Key makes retries safe."""
+        """POST (or DELETE) until the response is definite; the Idempotency-Key makes retries safe.
+
+        `f` is the operation's name in the history, and `value` holds the details recorded with it.
+        """
         details = {**value, "person": user.person}
         op = self.history.invoke(f, details)
         response = self._request_with_retries(method, user, path, body)

@@ -177,22 +177,22 @@ def _read_events() -> list[Event]:
 
 def _build_event(row: Mapping[str, Any]) -> Event:
     return Event(
-        str(row["id"]),
-        str(row["organisation_id"]),
-        row["seq"],
-        row["kind"],
-        _parse_json(row["details"]),
-        row["actor_name"],
-        row["subject_kind"],
-        row["subject_id"],
-        row["transaction"],
-        row["recorded_at"].timestamp(),
-        round(row["recorded_at"].timestamp() * 1_000_000),
-        row["committed"].timestamp(),
-        row["body"] or "",
-        bytes(row["previous_hash"] or b""),
-        bytes(row["hash"] or b""),
-        str(row["incident_id"] or ""),
+        id=str(row["id"]),
+        organisation=str(row["organisation_id"]),
+        seq=row["seq"],
+        kind=row["kind"],
+        details=_parse_json(row["details"]),
+        actor_name=row["actor_name"],
+        subject_kind=row["subject_kind"],
+        subject=row["subject_id"],
+        transaction=row["transaction"],
+        recorded_at=row["recorded_at"].timestamp(),
+        recorded_us=round(row["recorded_at"].timestamp() * 1_000_000),
+        committed_at=row["committed"].timestamp(),
+        body=row["body"] or "",
+        previous_hash=bytes(row["previous_hash"] or b""),
+        hash=bytes(row["hash"] or b""),
+        incident=str(row["incident_id"] or ""),
     )
 
 

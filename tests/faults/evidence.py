@@ -21,7 +21,10 @@ class Violation:
 
 @dataclass(frozen=True)
 class Operation:
-    """One line of a client history. `info` means indeterminate: the operation may or may not have happened."""
+    """One line of a client history, in Jepsen's format: `f` is the operation's name and `op` its ID.
+
+    `info` means indeterminate: the operation may or may not have happened.
+    """
 
     proc: str
     op: str

@@ -43,13 +43,13 @@ class CampaignContext:
 class Execution:
     """One run in one slot."""
 
-    def __init__(self, crew: CampaignContext, slot: Slot, ticket: Ticket) -> None:
-        self.crew, self.slot, self.number = crew, slot, ticket.number
-        self.rng = crew.make_rng(ticket)
-        self.people = crew.rig.people[slot.organisation]
-        crowd = crew.rig.crowd if slot.organisation == "acme" else []
+    def __init__(self, context: CampaignContext, slot: Slot, ticket: Ticket) -> None:
+        self.context, self.slot, self.number = context, slot, ticket.number
+        self.rng = context.make_rng(ticket)
+        self.people = context.rig.people[slot.organisation]
+        crowd = context.rig.crowd if slot.organisation == "acme" else []
         others = [user for role, user in self.people.items() if role != "commander"]
-        self.votes = StepVotes(crew.clients, crew.tally, self.rng, people=others, crowd=crowd)
+        self.votes = StepVotes(context.clients, context.tally, self.rng, people=others, crowd=crowd)
         self.rollback = self.target = ""
 
     def run(self) -> bool:
@@ -62,22 +62,22 @@ class Execution:
             return False
         self.rollback = proposal["id"]
         provider_faults.inject(
-            self.crew.rig, [] if self.crew.quiet.is_set() else provider_faults.choose_faults(self.rng, self.slot)
+            self.context.rig, [] if self.context.quiet.is_set() else provider_faults.choose_faults(self.rng, self.slot)
         )
         if self._approve(proposal):
             self._disturb()
         run_state = self._drive_to_completion()
         self._count_provider_faults()
-        self.crew.tally.record_outcome(run_state.state if run_state else "unknown")
+        self.context.tally.record_outcome(run_state.state if run_state else "unknown")
         if run_state is None or run_state.state not in FINAL_STATES:
-            self.crew.tally.record_anomaly(f"{self.rollback} rests as {run_state}.")
+            self.context.tally.record_anomaly(f"{self.rollback} did not finish: {run_state}.")
         return True
 
-    # --- before it starts ------------------------------------------------------------------------
+    # --- proposal and approval -------------------------------------------------------------------
 
     def _choose_playbook(self) -> tuple[str, list[str]]:
         """Choose a playbook that fits the providers' current state, and the versions that are not live."""
-        simulators, name = self.crew.rig.simulators, self.slot.name
+        simulators, name = self.context.rig.simulators, self.slot.name
         if self.number % 8 == 0:
             simulators.run_action("slack", "tidy", organisation=name, keep=RETAINED_MESSAGES)
             simulators.run_action("pagerduty", "tidy", organisation=name, keep=RETAINED_MESSAGES)
@@ -107,20 +107,22 @@ class Execution:
 
     def _approve(self, proposal: dict[str, Any]) -> bool:
         """Cast both approvals, sometimes concurrently or while killing web. Return whether the run started."""
-        crowd = self.crew.rig.crowd
-        if crowd and self.slot.organisation == "acme" and self.rng.random() < 0.02 and not self.crew.quiet.is_set():
+        crowd = self.context.rig.crowd
+        if crowd and self.slot.organisation == "acme" and self.rng.random() < 0.02 and not self.context.quiet.is_set():
             self._vote_concurrently(proposal, crowd)
         withdrawal = threading.Thread(target=self._withdraw_vote, args=("founder", proposal, self.rng.uniform(0, 0.3)))
         for role in ("founder", "success"):
-            if role == "success" and self.rng.random() < 0.06 and not self.crew.quiet.is_set():
+            if role == "success" and self.rng.random() < 0.06 and not self.context.quiet.is_set():
                 withdrawal.start()
-            if self.rng.random() < 0.015 and not self.crew.quiet.is_set():
+            if self.rng.random() < 0.015 and not self.context.quiet.is_set():
                 threading.Timer(self.rng.uniform(0, 0.08), self._kill_web, ["approve"]).start()
             self._vote_with_retries(self.people[role], proposal)
         if withdrawal.ident is not None:
             withdrawal.join()
             self._vote_with_retries(self.people["founder"], proposal)  # rejected if already started
-        run_state = self.crew.watch.wait(self.rollback, 10.0, until=lambda status: status.state != "awaiting_approval")
+        run_state = self.context.watch.wait(
+            self.rollback, 10.0, until=lambda status: status.state != "awaiting_approval"
+        )
         return run_state is not None and run_state.state not in {"awaiting_approval", "rejected"}
 
     def _vote_with_retries(self, user: User, proposal: dict[str, Any]) -> None:
@@ -134,14 +136,14 @@ class Execution:
         """Withdraw a vote while another is cast (F18); if too late, the vote remains."""
         time.sleep(delay)  # think time
         path = f"/approvals/{proposal['question']}/votes/mine"
-        post, user = self.crew.clients.post, self.people[role]
+        post, user = self.context.clients.post, self.people[role]
         if post("withdraw", user, path, None, method="DELETE", rollback=self.rollback).type == "ok":
-            self.crew.tally.record_fault("F18", "a vote is taken back", affected=[self.rollback])
+            self.context.tally.record_fault("F18", "approval withdrawn", affected=[self.rollback])
 
     def _vote(self, user: User, proposal: dict[str, Any], decision: str = "approve") -> ClientResponse:
         body = {"decision": decision, "plan_hash": proposal["plan_hash"]}
         path = f"/rollbacks/{self.rollback}/approvals"
-        return self.crew.clients.post(decision, user, path, body, rollback=self.rollback)
+        return self.context.clients.post(decision, user, path, body, rollback=self.rollback)
 
     def _vote_concurrently(self, proposal: dict[str, Any], crowd: list[User]) -> None:
         """Cast about fifty concurrent votes (F18): mostly approvals, occasionally a rejection or cancellation."""
@@ -158,20 +160,24 @@ class Execution:
             thread.start()
         for thread in threads:
             thread.join()
-        self.crew.tally.record_fault("F18", f"{len(threads)} people at once", started_at=started_at, times=len(threads))
+        self.context.tally.record_fault(
+            "F18", f"{len(threads)} concurrent users", started_at=started_at, times=len(threads)
+        )
 
     # --- while it runs ---------------------------------------------------------------------------
 
     def _disturb(self) -> None:
         """Apply a random operator action, broker message or external change to the started run."""
-        if self.crew.quiet.is_set():
+        if self.context.quiet.is_set():
             return
         chance = self.rng.random()
         if chance < 0.25:
-            sent = self.crew.hints.repeat(self.rollback, self.rng.choice((2, 2, 3, 5, 50)))
-            self.crew.tally.record_fault("F13", "doubled hints", times=min(sent, 5))
-            self.crew.tally.record_fault("F13", "forged hints", times=self.crew.hints.forge(self.rng))
-            self.crew.tally.record_fault("F5", "ticks of an earlier version", times=self.crew.hints.tick())
+            sent = self.context.hints.repeat(self.rollback, self.rng.choice((2, 2, 3, 5, 50)))
+            self.context.tally.record_fault("F13", "duplicate hints", times=min(sent, 5))
+            self.context.tally.record_fault("F13", "forged hints", times=self.context.hints.forge(self.rng))
+            self.context.tally.record_fault(
+                "F5", "periodic tasks from an older version", times=self.context.hints.tick()
+            )
         elif chance < 0.32:
             self._pause_and_resume()
         elif chance < 0.39:
@@ -180,8 +186,8 @@ class Execution:
             self._freeze_and_lift()
         elif chance < 0.45:
             time.sleep(self.rng.uniform(0, 0.5))
-            provider_faults.drift(self.crew.rig, self.slot, self.rng, self.target)
-            self.crew.tally.record_fault("F12", f"production of {self.slot.name} moved", affected=[self.rollback])
+            provider_faults.drift(self.context.rig, self.slot, self.rng, self.target)
+            self.context.tally.record_fault("F12", f"production of {self.slot.name} moved", affected=[self.rollback])
 
     def _post_after_delay(self, f: str, verb: str, max_delay: float) -> ClientResponse:
         time.sleep(self.rng.uniform(0, max_delay))  # think time
@@ -202,16 +208,18 @@ class Execution:
         time.sleep(self.rng.uniform(0.2, 2.5))
         frozen = self._list_active_freezes()
         if response.type == "ok" and response.body["id"] not in frozen:
-            self.crew.tally.record_anomaly(f"{self.slot.name} was frozen, and is not: {response.body}")
+            self.context.tally.record_anomaly(
+                f"{self.slot.name} is not frozen although the freeze was acknowledged: {response.body}"
+            )
         for freeze in frozen:
             self._lift_freeze(freeze)
-        self.crew.tally.record_fault("freeze", self.slot.name, started_at=started_at, affected=[self.rollback])
+        self.context.tally.record_fault("freeze", self.slot.name, started_at=started_at, affected=[self.rollback])
 
     def _list_active_freezes(self) -> list[str]:
         """Return this slot's active freezes, including any whose creation response was lost."""
-        response = self.crew.clients.get(self.people["founder"], "/freezes?active=true&limit=100")
+        response = self.context.clients.get(self.people["founder"], "/freezes?active=true&limit=100")
         if response.type != "ok":
-            self.crew.tally.record_anomaly(f"Nobody could say whether {self.slot.name} is frozen: {response.status}")
+            self.context.tally.record_anomaly(f"Could not list the freezes of {self.slot.name}: {response.status}")
             return []
         return [freeze["id"] for freeze in response.body["items"] if freeze["service"] == self.slot.name]
 
@@ -220,29 +228,29 @@ class Execution:
         lift_response = self._post_as("ask_to_lift", "commander", f"/freezes/{freeze}/lifting", {"reason": "All clear"})
         request_id = (lift_response.body or {}).get("approval") if isinstance(lift_response.body, dict) else None
         if not request_id:
-            self.crew.tally.record_anomaly(
+            self.context.tally.record_anomaly(
                 f"Freeze {freeze} could not be lifted: {lift_response.status} {lift_response.body}"
             )
             return
         body = {"decision": "approve"}
         vote_response = self._post_as("lift", "lead", f"/approvals/{request_id}/votes", body, freeze=freeze)
         if vote_response.type == "fail":
-            self.crew.tally.record_anomaly(
-                f"Freeze {freeze}: the second person was refused: {vote_response.status} {vote_response.body}"
+            self.context.tally.record_anomaly(
+                f"Freeze {freeze}: the second approval failed: {vote_response.status} {vote_response.body}"
             )
 
     def _kill_web(self, during: str) -> None:
-        self.crew.rig.children["web"].kill()
-        self.crew.tally.record_fault("F4", f"web killed during {during}")
+        self.context.rig.children["web"].kill()
+        self.context.tally.record_fault("F4", f"web killed during {during}")
 
-    # --- its end ---------------------------------------------------------------------------------
+    # --- completion ------------------------------------------------------------------------------
 
     def _drive_to_completion(self) -> RunState | None:
         """Wait for the run to end: resume pauses, vote on steps, and retry or cancel when an operator is needed."""
-        within = PRODUCTION_WAIT_SECONDS if self.crew.rig.production_from else WAIT_SECONDS
+        within = PRODUCTION_WAIT_SECONDS if self.context.rig.production_from else WAIT_SECONDS
         until, tries, ignored_request = time.monotonic() + within, 0, ""
         while True:
-            run_state = self.crew.watch.wait(
+            run_state = self.context.watch.wait(
                 self.rollback,
                 max(1.0, until - time.monotonic()),
                 until=lambda current, ignored_request=ignored_request: (
@@ -252,41 +260,41 @@ class Execution:
             if run_state is None or time.monotonic() > until:
                 return run_state
             if run_state.asks and run_state.state not in IDLE_STATES:
-                if not self.votes.respond(self.rollback, run_state.asks, quiet=self.crew.quiet.is_set()):
+                if not self.votes.respond(self.rollback, run_state.asks, quiet=self.context.quiet.is_set()):
                     ignored_request = run_state.asks
-                self.crew.watch.wait(
+                self.context.watch.wait(
                     self.rollback, 2.0, until=lambda current, request_id=run_state.asks: current.asks != request_id
                 )
                 continue
             if run_state.state == "paused":
-                self._post_as("resume", "commander", f"/rollbacks/{self.rollback}/resume", {"reason": "Go on"})
+                self._post_as("resume", "commander", f"/rollbacks/{self.rollback}/resume", {"reason": "Continue"})
             elif run_state.state == "needs_operator" and tries < MAX_OPERATOR_ATTEMPTS:
                 self._retry_or_cancel(tries > 0)
                 tries += 1
             else:
                 return run_state
-            self.crew.watch.wait(
+            self.context.watch.wait(
                 self.rollback, 2.0, until=lambda current, before=run_state.state: current.state != before
             )
 
     def _retry_or_cancel(self, already_retried: bool) -> None:
         if not already_retried and self.rng.random() < 0.5:
-            response = self.crew.clients.get(self.people["commander"], f"/rollbacks/{self.rollback}")
+            response = self.context.clients.get(self.people["commander"], f"/rollbacks/{self.rollback}")
             steps = response.body["steps"] if response.type == "ok" else []
             waiting = [step["position"] for step in steps if step["state"] not in {"succeeded", "skipped"}]
             if waiting:
                 path = f"/rollbacks/{self.rollback}/steps/{waiting[0]}/retry"
                 if self._post_as("retry", "commander", path, {"reason": "Try again"}).type == "ok":
                     return
-        self._post_as("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation", {"reason": "Give it up"})
+        self._post_as("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation", {"reason": "Giving up"})
 
     def _count_provider_faults(self) -> None:
-        for fault in provider_faults.remove_faults(self.crew.rig, self.slot):
+        for fault in provider_faults.remove_faults(self.context.rig, self.slot):
             if fault["hits"]:
                 kind = "F11" if fault["kind"] == "stale" else "F10"
                 description = f"{fault['slug']} {fault['kind']}{' (reads)' if fault['reads'] else ''}"
-                self.crew.tally.record_fault(kind, description, times=fault["hits"], affected=[self.rollback])
+                self.context.tally.record_fault(kind, description, times=fault["hits"], affected=[self.rollback])
 
     def _post_as(self, f: str, role: str, path: str, body: dict[str, Any], **value: Any) -> ClientResponse:
         details = {"rollback": self.rollback, **value} if self.rollback else value
-        return self.crew.clients.post(f, self.people[role], path, body, **details)
+        return self.context.clients.post(f, self.people[role], path, body, **details)

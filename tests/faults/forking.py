@@ -32,11 +32,11 @@ class Child:
 
     @property
     def alive(self) -> bool:
-        """Whether it has not ended yet."""
+        """Whether the process is still running."""
         return not self.exited.is_set()
 
     def signal(self, signum: signal.Signals) -> None:
-        """Send a signal, unless it is gone."""
+        """Send a signal if the process is still running."""
         if self.alive:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, signum)
@@ -73,9 +73,9 @@ class Zygote:
         return self
 
     def wait_until_ready(self) -> None:
-        """Wait until everything is imported. Raises RuntimeError with the log's end when it is not."""
+        """Wait until the zygote has finished importing. Raises RuntimeError with the log tail on timeout."""
         if not self._ready.wait(START_SECONDS):
-            raise RuntimeError(f"The zygote did not get ready:\n{(self.logs / 'zygote.log').read_text()[-3000:]}")
+            raise RuntimeError(f"The zygote did not start:\n{(self.logs / 'zygote.log').read_text()[-3000:]}")
 
     def __exit__(self, *_: object) -> None:
         assert self._process.stdin is not None
@@ -86,14 +86,14 @@ class Zygote:
             self._process.kill()
             self._process.wait()
 
-    def fork(self, role: str, name: str, *, env: Mapping[str, str] | None = None, **aspects: Any) -> Child:
+    def fork(self, role: str, name: str, *, env: Mapping[str, str] | None = None, **options: Any) -> Child:
         """Fork a process that logs to `<name>.log`, and return without waiting for it to be ready."""
         self.wait_until_ready()
         command = {
             "fork": role,
             "log": str(self.logs / f"{name}.log"),
             "env": dict(env or {}),
-            "aspects": {"name": name, **aspects},
+            "options": {"name": name, **options},
         }
         assert self._process.stdin is not None
         with self._lock:

@@ -28,7 +28,7 @@ class HintPublisher:
         self.app.conf.task_serializer = "json"
 
     def repeat(self, rollback: str, times: int) -> int:
-        """Publish the hint for a run so many times; returns how many got through."""
+        """Publish a run's advance task `times` times, and return how many were accepted."""
         return sum(self._send(ADVANCE_TASK, [rollback]) for _ in range(times))
 
     def forge(self, rng: random.Random) -> int:

@@ -27,7 +27,7 @@ class History:
         return op
 
     def end(self, op: str, type_: str, f: str, value: dict[str, Any]) -> None:
-        """Write how an operation ended: ok, fail or info."""
+        """Record an operation's outcome: ok, fail or info."""
         self._write(op, type_, f, value)
 
     def note(self, f: str, **value: Any) -> None:

@@ -26,7 +26,7 @@ WAITING_EVENT_KINDS = frozenset(
         "rollback.agreement_asked",
         "rollback.queued",
     }
-)  # for people
+)  # the run is waiting for a user
 FINAL_EVENT_KINDS = frozenset(
     {"rollback.succeeded", "rollback.failed", "rollback.cancelled", "rollback.rejected", "rollback.superseded"}
 )

@@ -54,7 +54,7 @@ class Links:
         return self.port[name]
 
     def open_to_port(self, name: str, port: int) -> int:
-        """Open a link to a port of this machine; returns its own."""
+        """Open a proxy to a local TCP port, and return its listening port."""
         self.port[name] = self._send_command("open", name, to=["tcp", "127.0.0.1", port])["port"]
         return self.port[name]
 
@@ -70,7 +70,7 @@ class Links:
         self._send_command("set", name)
 
     def reset(self, name: str) -> int:
-        """Break every connection; returns how many there were."""
+        """Reset every connection, and return how many there were."""
         return int(self._send_command("reset", name)["broken"])
 
     def cut_after(self, name: str, size: int) -> None:

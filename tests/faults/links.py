@@ -51,7 +51,7 @@ class Link:
             self.flows[direction].set()
 
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Carry one connection until either side ends it."""
+        """Proxy one connection until either side closes it."""
         try:
             if self.to[0] == "unix":
                 upstream = await asyncio.open_unix_connection(self.to[1])
@@ -90,7 +90,7 @@ class ProxyConnection:
                 writer.close()
 
     def cut(self) -> None:
-        """Break both ends with a reset."""
+        """Reset both ends of the connection."""
         _reset_connection(self.writer)
         _reset_connection(self.up_writer)
 
@@ -156,7 +156,7 @@ class ProxyServer:
         return {"port": server.sockets[0].getsockname()[1]}
 
     async def set(self, command: dict[str, Any]) -> dict[str, Any]:
-        """Make a link slow or silent, or heal it."""
+        """Set a link's latency and open directions. Omitted values return to normal."""
         link = self.links[command["name"]]
         link.latency = command.get("latency", 0.0)
         for direction, event in link.flows.items():
@@ -167,7 +167,7 @@ class ProxyServer:
         return {}
 
     async def reset(self, command: dict[str, Any]) -> dict[str, Any]:
-        """Break every connection of a link."""
+        """Reset every connection of a link."""
         connections = list(self.links[command["name"]].connections)
         for connection in connections:
             connection.cut()
@@ -188,11 +188,11 @@ class ProxyServer:
 
 async def main() -> None:
     """Serve commands until stdin closes."""
-    loop, exchange = asyncio.get_running_loop(), ProxyServer()
+    loop, server = asyncio.get_running_loop(), ProxyServer()
     commands = asyncio.StreamReader()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     handlers: dict[str, Callable[[dict[str, Any]], Any]] = {
-        name: getattr(exchange, name) for name in ("open", "set", "reset", "cut", "commit")
+        name: getattr(server, name) for name in ("open", "set", "reset", "cut", "commit")
     }
     while line := await commands.readline():
         command = json.loads(line)

@@ -87,14 +87,23 @@ def remove_event(kind: str, position: int) -> Mutation:
 def add_freeze(frozen_at: float, lifted: float | None = None, **changes: Any) -> Mutation:
     """Add a freeze that is active between the given offsets in seconds."""
     base_freeze = Freeze(
-        "freeze-1", ORGANISATION, "rollbacks", "organisation", "", "", T + frozen_at, T + lifted if lifted else None
+        id="freeze-1",
+        organisation=ORGANISATION,
+        stops="rollbacks",
+        scope="organisation",
+        service="",
+        environment="",
+        frozen_at=T + frozen_at,
+        lifted_at=T + lifted if lifted else None,
     )
     return change_evidence(freezes=[replace(base_freeze, **changes)])
 
 
 def set_operation(type_: str, f: str, **value: Any) -> Mutation:
     """Set the client history to one completed operation."""
-    return change_evidence(operations=[Operation("client", "op-1", type_, f, value, 0.0, T)])
+    return change_evidence(
+        operations=[Operation(proc="client", op="op-1", type=type_, f=f, value=value, mono=0.0, wall=T)]
+    )
 
 
 def require_operator(reason: str, **changes: Any) -> Mutation:
@@ -113,7 +122,11 @@ CANCELLATION_EVENT = (12.5, "rollback.cancellation_asked", {})
 
 
 def add_notice(state: str = "delivered", due: float | None = None) -> Mutation:
-    return change_evidence(notices={"notice-1": Notice("notice-1", "vote needed", state, 1, due)})
+    return change_evidence(
+        notices={
+            "notice-1": Notice(id="notice-1", reason="approval needed", state=state, attempts=1, next_attempt_at=due)
+        }
+    )
 
 
 def build_notice_post(number: int, **changes: Any) -> Any:

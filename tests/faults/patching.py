@@ -32,7 +32,7 @@ def rewrite_sql_function(function: str, *changes: tuple[str, str]) -> Iterator[N
     for pattern, replacement in changes:
         patched, match_count = re.subn(pattern, replacement, patched)
         if not match_count:
-            raise ValueError(f"The function {function} does not say: {pattern}")
+            raise ValueError(f"Pattern not found in function {function}: {pattern}")
     _execute(patched)
     try:
         yield

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 FLAGS = ("alpha", "beta")
-SHIELD = "shield"  # on only while a run goes
-# Connection roles and who fills them.
+SHIELD = "shield"  # on only during a run
+# The provider for each connection role.
 CONNECTIONS = {"hosting": "vercel", "flags": "launchdarkly", "chat": "slack", "paging": "pagerduty", "code": "http"}
 
 _APPROVAL_RULE = "approvals: {all_of: [founder, client-success-lead], due_minutes: 30}\nsteps:\n"

@@ -33,7 +33,7 @@ class LivenessProbe(BackgroundThread):
             if web.pid != pid or not web.alive or self._is_responding():
                 pid, answered_at = web.pid, time.monotonic()
             elif time.monotonic() - answered_at > self.patience:
-                self.hangs.append(f"The web process {pid} lived and answered nobody for {self.patience:g} s.")
+                self.hangs.append(f"Web process {pid} was running but did not respond for {self.patience:g}s.")
                 web.signal(signal.SIGABRT)  # dumps all thread stacks to its log
                 web.exited.wait(STACK_DUMP_SECONDS)
                 web.kill()

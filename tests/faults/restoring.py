@@ -40,13 +40,11 @@ class RestoreResult:
 def find_problems(restore: RestoreResult) -> Iterator[str]:
     """Yield a message for each violated expectation after a restore."""
     if restore.final_state != "succeeded" or not restore.before:
-        yield (
-            f"The run before the restore ended {restore.final_state} with {restore.before} requests: nothing was tried."
-        )
+        yield (f"The restore was not tested: the run ended as {restore.final_state} with {restore.before} requests.")
     if restore.after:
-        yield f"After the restore {restore.after} requests were sent for a run that had been done already."
+        yield f"{restore.after} requests were sent after the restore for a run that had already finished."
     if restore.open_environments:
-        yield f"After the restore rollbacks are not frozen in {restore.open_environments} environments."
+        yield f"{restore.open_environments} environments have no rollback freeze after the restore."
 
 
 def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
@@ -76,7 +74,7 @@ def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
 
 
 def _count_unfrozen(rig: Rig) -> int:
-    """Return in how many environments rollbacks are not frozen."""
+    """Return the number of environments without a rollback freeze."""
     with rig.connect_database() as connection:
         return int(connection.execute(UNFROZEN_COUNT_SQL).fetchall()[0][0])
 
@@ -103,7 +101,7 @@ def _kill_workers(rig: Rig) -> None:
 
 
 def _get_final_state(rig: Rig, rollback: str) -> str:
-    """Return how the run ended, or an empty text."""
+    """Return the run's state if it has ended or needs an operator, otherwise an empty string."""
     with rig.connect_database() as connection:
         state = str(connection.execute(RUN_STATE_SQL, [rollback]).fetchall()[0][0])
     return state if state in {"succeeded", "failed", "cancelled", "needs_operator"} else ""
@@ -137,4 +135,4 @@ def _wait_for(condition: Callable[[], Any]) -> Any:
         except psycopg.Error:
             pass  # Postgres is restarting
         time.sleep(0.2)  # poll: depends on other processes
-    raise TimeoutError("The run before the restore did not come to its end, or was not anchored.")
+    raise TimeoutError("The run before the restore did not finish or was not anchored.")

@@ -52,7 +52,7 @@ class Slot:
 
 @dataclass
 class Rig:
-    """Everything that runs. `folder` holds logs, the journal and the history, which are the evidence."""
+    """The running processes and seed data. `folder` holds the evidence: logs, journal and histories."""
 
     folder: Path
     databases: Databases
@@ -79,20 +79,20 @@ class Rig:
         return f"http://127.0.0.1:{self.port}"
 
     def start(self, name: str, *, env: dict[str, str] | None = None, clock: dict[str, float] | None = None) -> Child:
-        """Start a worker or web (in place of one that has ended). Returns it before it is ready."""
+        """Start or replace a worker or web process, without waiting for it to be ready."""
         kind = name.partition("-")[0]
         link = name if name in WORKERS else "web"
-        aspects: dict[str, Any] = {"database": self.databases.get_proxied_url(self.links.port[f"{link}-pg"])}
-        aspects["broker"] = f"redis://127.0.0.1:{self.links.port['broker']}/0"
+        options: dict[str, Any] = {"database": self.databases.get_proxied_url(self.links.port[f"{link}-pg"])}
+        options["broker"] = f"redis://127.0.0.1:{self.links.port['broker']}/0"
         if kind == "web":
-            aspects["port"] = self.port
+            options["port"] = self.port
         if clock:
-            aspects["clock"] = clock
+            options["clock"] = clock
         if name in WORKERS:
-            aspects["epoch"] = self.epochs[name]
+            options["epoch"] = self.epochs[name]
         if self.production_from:
-            aspects["settings"] = PRODUCTION_TIMINGS
-        self.children[name] = self.zygote.fork(kind, name, env=env, **aspects)
+            options["settings"] = PRODUCTION_TIMINGS
+        self.children[name] = self.zygote.fork(kind, name, env=env, **options)
         return self.children[name]
 
     def use_production_timings(self) -> None:
@@ -112,7 +112,7 @@ class Rig:
         deadline = time.monotonic() + within
         while not self._is_web_healthy():
             if time.monotonic() > deadline:
-                raise RuntimeError(f"The web process does not answer:\n{self.read_log('web')[-3000:]}")
+                raise RuntimeError(f"The web process is not responding:\n{self.read_log('web')[-3000:]}")
             time.sleep(0.05)  # poll interval
 
     def _is_web_healthy(self) -> bool:
@@ -143,7 +143,7 @@ def running_rig(
     """
     remove_stale_folders()
     folder = Path(tempfile.mkdtemp(prefix=PREFIX))
-    folder.chmod(0o711)  # as root, the databases' own user passes through
+    folder.chmod(0o711)  # when run as root, the database user must be able to traverse it
     try:
         with ExitStack() as stack:
             fcntl.flock(stack.enter_context((folder / LOCK).open("w")), fcntl.LOCK_EX)

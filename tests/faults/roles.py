@@ -45,16 +45,16 @@ def set_parent_death_signal() -> None:
         ctypes.CDLL(None).prctl(1, int(signal.SIGKILL), 0, 0, 0)
 
 
-def run_role(role: str, env: Mapping[str, str], aspects: Mapping[str, Any]) -> int:
-    """Run the role and return its exit code. `aspects` has the database, broker, clock and role options."""
+def run_role(role: str, env: Mapping[str, str], options: Mapping[str, Any]) -> int:
+    """Run the role and return its exit code. `options` has the database, broker, clock and role settings."""
     os.environ.update(env)
-    _apply_overrides(aspects)
-    if skew := aspects.get("clock"):
+    _apply_overrides(options)
+    if skew := options.get("clock"):
         skew_clock(skew["ahead"], skew.get("rate", 1.0))
-    return {"worker": _run_worker, "web": _run_web, "call": _run_function}[role](aspects)
+    return {"worker": _run_worker, "web": _run_web, "call": _run_function}[role](options)
 
 
-def _apply_overrides(aspects: Mapping[str, Any]) -> None:
+def _apply_overrides(options: Mapping[str, Any]) -> None:
     """Apply this process's database and broker URLs, settings and schema epoch."""
     from django.conf import settings
     from django.db import connections
@@ -62,17 +62,17 @@ def _apply_overrides(aspects: Mapping[str, Any]) -> None:
     from rollback_portal import environment
     from rollback_portal.celery import app
 
-    if url := aspects.get("database"):
+    if url := options.get("database"):
         db_config = environment.build_database_config(url)
         db_settings = connections.settings["default"]
         db_settings.update({name: db_config[name] for name in ("HOST", "PORT", "USER", "PASSWORD", "NAME")})
         db_settings["OPTIONS"] = db_config["OPTIONS"]
-    if url := aspects.get("broker"):
+    if url := options.get("broker"):
         settings.CELERY_BROKER_URL = app.conf.broker_url = environment.build_celery_broker_url(url)
         settings.REDIS_URL = url
-    for name, value in aspects.get("settings", {}).items():
+    for name, value in options.get("settings", {}).items():
         setattr(settings, name, value)
-    if epoch := aspects.get("epoch"):
+    if epoch := options.get("epoch"):
         _set_schema_epoch(epoch)
 
 
@@ -85,35 +85,35 @@ def _set_schema_epoch(epoch: int) -> None:
         module.SCHEMA_EPOCH = epoch  # type: ignore[attr-defined]
 
 
-def _run_worker(aspects: Mapping[str, Any]) -> int:
+def _run_worker(options: Mapping[str, Any]) -> int:
     from rollback_portal.celery import app
 
     pool = ["--pool", "threads", "--concurrency", THREADS, "-Q", "rollback,default"]
-    quiet = ["--without-gossip", "--without-mingle", "--loglevel", "INFO", "-n", f"{aspects['name']}@faults"]
+    quiet = ["--without-gossip", "--without-mingle", "--loglevel", "INFO", "-n", f"{options['name']}@faults"]
     app.worker_main(["worker", *pool, *quiet])
     return 0
 
 
-def _run_web(aspects: Mapping[str, Any]) -> int:
+def _run_web(options: Mapping[str, Any]) -> int:
     import uvicorn
 
     from rollback_portal.asgi import application
 
     config = uvicorn.Config(
-        application, host="127.0.0.1", port=aspects["port"], access_log=False, timeout_graceful_shutdown=1
+        application, host="127.0.0.1", port=options["port"], access_log=False, timeout_graceful_shutdown=1
     )
     uvicorn.Server(config).run()
     return 0
 
 
-def _run_function(aspects: Mapping[str, Any]) -> int:
+def _run_function(options: Mapping[str, Any]) -> int:
     """Call `module:function` with its arguments and write what it returns to a file."""
-    module, _, function = aspects["function"].partition(":")
-    result = getattr(importlib.import_module(module), function)(**aspects.get("arguments", {}))
-    temp_path = f"{aspects['result']}.new"
+    module, _, function = options["function"].partition(":")
+    result = getattr(importlib.import_module(module), function)(**options.get("arguments", {}))
+    temp_path = f"{options['result']}.new"
     with open(temp_path, "w") as file:
         json.dump(result, file, default=str)
-    os.replace(temp_path, aspects["result"])
+    os.replace(temp_path, options["result"])
     return 0
 
 

@@ -132,7 +132,7 @@ class Rollback:
 
 @dataclass(frozen=True)
 class Freeze:
-    """A stop of rollbacks (or deployments), from the commit that made it to the commit that lifted it."""
+    """A rollback or deployment freeze, with the commit times at which it was created and lifted."""
 
     id: str
     organisation: str

@@ -30,6 +30,7 @@ PLAN: dict[str, Any] = {
         },
     ]
 }
+# The valid run's audit events, as (seconds after the start, kind, details).
 EVENT_SPECS: list[tuple[float, str, dict[str, Any]]] = [
     (1, "rollback.proposed", {}),
     (10, "rollback.approved", {}),
@@ -63,23 +64,23 @@ def build_valid_evidence() -> Evidence:
 
 def build_rollback(**changes: Any) -> Rollback:
     default = Rollback(
-        RUN,
-        ORGANISATION,
-        "environment-1",
-        "service-1",
-        "rae",
-        "rollback",
-        "succeeded",
-        "",
-        "hash",
-        "hash",
-        PLAN,
-        "question-1",
-        T + 1,
-        T + 10,
-        T + 14.1,
-        False,
-        False,
+        id=RUN,
+        organisation=ORGANISATION,
+        environment="environment-1",
+        service="service-1",
+        requester="rae",
+        kind="rollback",
+        state="succeeded",
+        reason="",
+        plan_hash="hash",
+        plan_digest="hash",
+        plan=PLAN,
+        question="question-1",
+        proposed_at=T + 1,
+        approved_at=T + 10,
+        finished_at=T + 14.1,
+        cancel_requested=False,
+        pause_requested=False,
     )
     return replace(default, **changes)
 
@@ -87,42 +88,70 @@ def build_rollback(**changes: Any) -> Rollback:
 def build_approval_request(**changes: Any) -> ApprovalRequest:
     """Return a request approved by two people."""
     votes = tuple(
-        Vote(person, seat, "approve", role, "hash", T + 9, T + 3600, T + 10)
+        Vote(
+            person=person,
+            seat=seat,
+            decision="approve",
+            role=role,
+            content_hash="hash",
+            cast_at=T + 9,
+            expires_at=T + 3600,
+            consumed_at=T + 10,
+        )
         for person, seat, role in (("ava", "seat-1", "founder"), ("cleo", "seat-2", "lead"))
     )
     seats = {"seat-1": ("founder",), "seat-2": ("lead",)}
-    default = ApprovalRequest("question-1", "rollback.start", "rae", "hash", "granted", T + 3600, seats, votes)
+    default = ApprovalRequest(
+        id="question-1",
+        kind="rollback.start",
+        requester="rae",
+        content_hash="hash",
+        state="granted",
+        expires_at=T + 3600,
+        seats=seats,
+        votes=votes,
+    )
     return replace(default, **changes)
 
 
 def build_step(position: int, finished: float, **changes: Any) -> Step:
     """Return a step that succeeded `finished` seconds after the beginning."""
     timestamp = T + finished
-    return replace(
-        Step(RUN, position, "action", "succeeded", "halt", timestamp - 1, timestamp - 0.5, timestamp, "", (), False),
-        **changes,
+    default = Step(
+        rollback=RUN,
+        position=position,
+        kind="action",
+        state="succeeded",
+        on_failure="halt",
+        started_at=timestamp - 1,
+        applied_at=timestamp - 0.5,
+        finished_at=timestamp,
+        message="",
+        already=(),
+        compensated=False,
     )
+    return replace(default, **changes)
 
 
 def build_attempt(position: int, intended: float, transaction: int, **changes: Any) -> Attempt:
     """Return an attempt that succeeded; `transaction` is where its end was written."""
     call = POST if position == 1 else MOVE
     default = Attempt(
-        f"attempt-{position}",
-        RUN,
-        position,
-        "apply",
-        "",
-        1,
-        1,
-        f"key-{position}",
-        compute_digest(call),
-        "succeeded",
-        T + intended,
-        T + intended + 0.3,
-        False,
-        False,
-        transaction,
+        id=f"attempt-{position}",
+        rollback=RUN,
+        position=position,
+        kind="apply",
+        part="",
+        number=1,
+        fence=1,
+        idempotency_key=f"key-{position}",
+        request_digest=compute_digest(call),
+        state="succeeded",
+        intended_at=T + intended,
+        finished_at=T + intended + 0.3,
+        retryable=False,
+        needs_operator=False,
+        transaction=transaction,
     )
     return replace(default, **changes)
 
@@ -134,20 +163,20 @@ def build_entry(number: int, attempt: str, received: float, **changes: Any) -> J
     path = "/api/chat.postMessage" if message else "/v1/projects/prj/rollback/dpl_old"
     timestamp = T + received
     default = JournalEntry(
-        number,
-        "slack" if message else "vercel",
-        "POST",
-        path,
-        f"digest-{number}",
-        "{}",
-        attempt,
-        "",
-        timestamp,
-        timestamp + 0.01,
-        (effect,),
-        timestamp + 0.02,
-        200,
-        "answered",
+        id=number,
+        slug="slack" if message else "vercel",
+        method="POST",
+        path=path,
+        digest=f"digest-{number}",
+        body="{}",
+        attempt_id=attempt,
+        fault="",
+        received_at=timestamp,
+        effect_at=timestamp + 0.01,
+        effects=(effect,),
+        answered_at=timestamp + 0.02,
+        status=200,
+        ending="answered",
     )
     return replace(default, **changes)
 
@@ -163,21 +192,21 @@ def build_event_chain(event_specs: Sequence[tuple[float, str, dict[str, Any]]], 
         ).digest()
         events.append(
             Event(
-                f"event-{number}",
-                ORGANISATION,
-                number,
-                kind,
-                details,
-                "Portal",
-                "rollback",
-                subject,
-                number,
-                T + seconds,
-                timestamp_us,
-                T + seconds,
-                "{}",
-                previous,
-                event_hash,
+                id=f"event-{number}",
+                organisation=ORGANISATION,
+                seq=number,
+                kind=kind,
+                details=details,
+                actor_name="Portal",
+                subject_kind="rollback",
+                subject=subject,
+                transaction=number,
+                recorded_at=T + seconds,
+                recorded_us=timestamp_us,
+                committed_at=T + seconds,
+                body="{}",
+                previous_hash=previous,
+                hash=event_hash,
             )
         )
         previous = event_hash

@@ -124,7 +124,7 @@ def background_worker(rollback: Rollback, done_event: threading.Event | None = N
         yield thread
     finally:
         thread.join(TIMEOUT_SECONDS)
-        assert not thread.is_alive(), "The other worker never came back."
+        assert not thread.is_alive(), "The background worker did not finish."
 
 
 @contextmanager
@@ -145,7 +145,7 @@ def intercept_calls(
 
 def wait_for_event(event: threading.Event) -> None:
     """Wait for an event, and fail on timeout."""
-    assert event.wait(TIMEOUT_SECONDS), "What was waited for never came."
+    assert event.wait(TIMEOUT_SECONDS), "Timed out waiting for the event."
 
 
 def advance_for(rollback: Rollback, seconds: float = TIMEOUT_SECONDS) -> str:
@@ -162,8 +162,8 @@ def advance_for(rollback: Rollback, seconds: float = TIMEOUT_SECONDS) -> str:
 
 
 def wait_until_due(rollback: Rollback) -> None:
-    """Wait until a worker's poll would take the run up again."""
+    """Wait until a worker's poll would pick up the run again."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while rollback.pk not in polling.list_due_run_ids():
-        assert time.monotonic() < deadline, "The run never came due again."
+        assert time.monotonic() < deadline, "Timed out waiting for the run to become due."
         time.sleep(0.05)  # poll interval

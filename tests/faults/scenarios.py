@@ -93,7 +93,7 @@ def one_lease_in_two_threads(trial: Trial) -> Evidence:
 
 
 @register_scenario("two-effects", ends="succeeded")
-def a_second_effect_is_claimed(trial: Trial) -> Evidence:
+def second_success_is_recorded(trial: Trial) -> Evidence:
     """A worker records a second success for a completed part without sending anything."""
     rollback = trial.start_rollback(TWO_FLAGS)
     trial.stage.outside.inject_fault("status", slug="launchdarkly", path="share-signing-v2", status=429, retry_after=1)
@@ -101,12 +101,10 @@ def a_second_effect_is_claimed(trial: Trial) -> Evidence:
     lease = leases.acquire(rollback.pk)
     assert lease
     duplicate = Attempt.objects.get(rollback=rollback, part="new-share-links")
-    duplicate.pk, duplicate.number, duplicate.state, duplicate.fence = (
-        uuid4(),
-        duplicate.number + 1,
-        AttemptState.IN_FLIGHT,
-        lease.fence,
-    )
+    duplicate.pk = uuid4()
+    duplicate.number += 1
+    duplicate.state = AttemptState.IN_FLIGHT
+    duplicate.fence = lease.fence
     with leases.fenced(lease) as run:
         duplicate.intended_at, duplicate.finished_at = database_now(), None
         duplicate.save(force_insert=True)
@@ -171,7 +169,7 @@ def provider_returns_stale_state(trial: Trial) -> Evidence:
 
 
 @register_scenario("record-after-commit", ends="succeeded")
-def an_ordinary_run(trial: Trial) -> Evidence:
+def run_without_faults(trial: Trial) -> Evidence:
     """Nothing goes wrong."""
     rollback = trial.start_rollback(CHAT_STEP)
     advance_for(rollback)
@@ -179,7 +177,7 @@ def an_ordinary_run(trial: Trial) -> Evidence:
 
 
 @register_scenario("heartbeat-without-progress", ends="succeeded")
-def a_call_never_returns(trial: Trial) -> Evidence:
+def provider_call_hangs(trial: Trial) -> Evidence:
     """A worker hangs in a call while still sending heartbeats; another must be able to take over."""
     trial.settings.ENGINE_HEARTBEAT_SECONDS = 0.1
     trial.settings.ENGINE_CALL_SECONDS = 0.8

@@ -56,7 +56,7 @@ class Server:
             time.sleep(0.02)  # poll interval
 
     def stop(self, signum: signal.Signals, within: float = 20.0) -> None:
-        """Send the signal and wait for the end; what does not end is killed."""
+        """Send the signal and wait for the server to exit; kill it on timeout."""
         if self.process is None:
             return
         with contextlib.suppress(ProcessLookupError):
@@ -82,7 +82,7 @@ class Server:
         if self.process is None or self.process.poll() is not None:
             return
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text()
-        for pid in (str(self.process.pid), *children.split()):  # only their own user may
+        for pid in (str(self.process.pid), *children.split()):  # only the owning user may set limits
             command = ("prlimit", "--pid", pid, f"--fsize={limit}")
             subprocess.run(
                 command,
@@ -132,7 +132,7 @@ class Databases:
             server.wait()
 
     def stop(self) -> None:
-        """End both and remove their sockets."""
+        """Stop both servers and remove their sockets."""
         self.valkey.stop(signal.SIGKILL)
         self.postgres.stop(signal.SIGINT)
         shutil.rmtree(self.sockets, ignore_errors=True)
@@ -160,12 +160,12 @@ class Databases:
 
     @property
     def postgres_socket(self) -> Path:
-        """The socket that links lead to."""
+        """The upstream socket for the Postgres proxies."""
         return self.sockets / postgres.SOCKET_NAME
 
     @property
     def valkey_socket(self) -> Path:
-        """The socket that links lead to."""
+        """The upstream socket for the broker proxy."""
         return self.sockets / valkey.SOCKET_NAME
 
     def get_direct_urls(self) -> dict[str, str]:

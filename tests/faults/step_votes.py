@@ -30,14 +30,14 @@ class StepVotes:
         A request keeps the same behaviour until it is decided, across connection and process failures.
         """
         if request_id not in self._behaviours:
-            self._behaviours[request_id] = behaviour = "agreed" if quiet else self._choose_behaviour()
+            self._behaviours[request_id] = behaviour = "approved" if quiet else self._choose_behaviour()
             self.tally.record_step_votes(behaviour)
         behaviour = self._behaviours[request_id]
         if behaviour == "left to expire":
             return False
-        if behaviour == "refused":
+        if behaviour == "rejected":
             self._vote(self.rng.choice(self.people), rollback, "reject")
-        elif behaviour == "agreed by a crowd":
+        elif behaviour == "approved concurrently":
             self._vote_concurrently([*self.people, *self.crowd], rollback)
         else:
             for user in self.people:
@@ -46,10 +46,10 @@ class StepVotes:
 
     def _choose_behaviour(self) -> str:
         weights = {
-            "agreed": APPROVE_SHARE,
-            "refused": REJECT_SHARE,
+            "approved": APPROVE_SHARE,
+            "rejected": REJECT_SHARE,
             "left to expire": EXPIRE_SHARE,
-            "agreed by a crowd": CONCURRENT_SHARE,
+            "approved concurrently": CONCURRENT_SHARE,
         }
         return self.rng.choices(list(weights), list(weights.values()))[0]
 
@@ -61,7 +61,7 @@ class StepVotes:
         for thread in threads:
             thread.join()
         self.tally.record_fault(
-            "F18", f"{len(threads)} people at once at a step", started_at=started_at, times=len(threads)
+            "F18", f"{len(threads)} concurrent users on a step", started_at=started_at, times=len(threads)
         )
 
     def _vote(self, user: User, rollback: str, decision: str) -> None:

@@ -65,18 +65,19 @@ def list_v17_messages(evidence: Evidence) -> list[str]:
 
 @pytest.mark.parametrize("gate", [False, True])
 def test_request_after_approval_is_valid(gate: bool) -> None:
+    # The first affected request is sent at 13.1s; the approvals here are earlier.
     assert list_v17_messages(build_gated_evidence(11.5 if gate else 12.5, gate=gate)) == []
 
 
 @pytest.mark.parametrize(
     ("evidence", "reason"),
     [
-        (build_gated_evidence(13.9), "its people agreed later"),
-        (build_gated_evidence(13.9, gate=True), "its people agreed later"),
-        (build_gated_evidence(state="rejected"), "nobody has agreed"),
-        (build_gated_evidence(subject="another step"), "nobody has agreed"),
-        (build_gated_evidence(content_hash="other"), "another step"),
-        (build_gated_evidence(votes=()), "never cast"),
+        (build_gated_evidence(13.9), "approval came later"),
+        (build_gated_evidence(13.9, gate=True), "approval came later"),
+        (build_gated_evidence(state="rejected"), "no approval was granted"),
+        (build_gated_evidence(subject="another step"), "no approval was granted"),
+        (build_gated_evidence(content_hash="other"), "different step"),
+        (build_gated_evidence(votes=()), "required approvals are missing"),
     ],
 )
 def test_request_before_approval_is_detected(evidence: Evidence, reason: str) -> None:

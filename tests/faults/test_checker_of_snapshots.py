@@ -19,6 +19,7 @@ from tests.faults.restoring import RestoreResult, find_problems
 from tests.faults.samples import EVENT_SPECS, ORGANISATION, RUN, T, build_attempt, build_entry, build_valid_evidence
 
 INCIDENT = "incident-1"
+# The valid run's events, as received over two connections.
 ALL_EVENTS = tuple(
     ReceivedEvent(1 + (seq > 4), seq, kind, RUN) for seq, (_, kind, _) in enumerate(EVENT_SPECS, start=1)
 )
@@ -80,50 +81,54 @@ def add_resend(evidence: Evidence) -> Evidence:
 
 
 VIOLATING_CASES: list[tuple[str, str, Mutation]] = [
-    ("V7", "a run that has left its end", add_snapshots("running", "succeeded", "running", "succeeded")),
-    ("V7", "a run with another end", add_snapshots("running", "cancelled")),
-    ("V7", "a run that is gone", change_evidence(sightings=[RunSnapshot("rollback-9", "running", 1, 2, 2, T)])),
-    ("V10", "a record that has lost its end", add_anchors(7, 5, file="heads.jsonl")),
-    ("V10", "one link anchored twice", add_anchors(5, 5)),
-    ("V10", "a forked record", change_evidence(anchors=[Anchor(ORGANISATION, 5, "ab" * 32, "heads.jsonl")])),
+    ("V7", "run left a final state", add_snapshots("running", "succeeded", "running", "succeeded")),
+    ("V7", "run ended in a different state", add_snapshots("running", "cancelled")),
+    (
+        "V7",
+        "run missing from the database",
+        change_evidence(sightings=[RunSnapshot("rollback-9", "running", 1, 2, 2, T)]),
+    ),
+    ("V10", "audit log head moved backwards", add_anchors(7, 5, file="heads.jsonl")),
+    ("V10", "entry anchored twice", add_anchors(5, 5)),
+    ("V10", "forked audit log", change_evidence(anchors=[Anchor(ORGANISATION, 5, "ab" * 32, "heads.jsonl")])),
     ("V10", "no anchor for a minute", compose(add_anchors(7), change_evidence(limits=Limits(anchor_seconds=60)))),
     ("V10", "no anchor at all", change_evidence(limits=Limits(anchor_seconds=60))),
     (
         "V10",
-        "heads are no anchors",
+        "head snapshots do not count as anchors",
         compose(add_anchors(len(EVENT_SPECS), file="heads.jsonl"), change_evidence(limits=Limits(anchor_seconds=60))),
     ),
-    ("V11", "an event shown again after a break", add_viewer(*ALL_EVENTS[:5], *ALL_EVENTS[4:])),
-    ("V11", "two events in the wrong order", add_viewer(ALL_EVENTS[1], ALL_EVENTS[0], *ALL_EVENTS[2:])),
-    ("V11", "a gap over a break", add_viewer(*ALL_EVENTS[:4], *ALL_EVENTS[5:])),
-    ("V11", "an end that never came", add_viewer(*ALL_EVENTS[:-1])),
-    ("V11", "nothing at all", add_viewer()),
+    ("V11", "event repeated after reconnecting", add_viewer(*ALL_EVENTS[:5], *ALL_EVENTS[4:])),
+    ("V11", "events out of order", add_viewer(ALL_EVENTS[1], ALL_EVENTS[0], *ALL_EVENTS[2:])),
+    ("V11", "event skipped after reconnecting", add_viewer(*ALL_EVENTS[:4], *ALL_EVENTS[5:])),
+    ("V11", "last event never received", add_viewer(*ALL_EVENTS[:-1])),
+    ("V11", "no events received", add_viewer()),
     (
         "V11",
-        "an event that is not in the record",
+        "event not in the audit log",
         add_viewer(*ALL_EVENTS, ReceivedEvent(2, 99, "rollback.failed", RUN)),
     ),
-    ("V11", "another event under its number", add_viewer(*ALL_EVENTS[:-1], OTHER_END)),
+    ("V11", "event differs from the audit log", add_viewer(*ALL_EVENTS[:-1], OTHER_END)),
     ("V16", "old code after a migration", add_lease_takeover(2, 3)),
 ]
 
 VALID_CASES: list[tuple[str, Mutation]] = [
-    ("a run that was seen to its end", add_snapshots("awaiting_approval", "queued", "running", "succeeded")),
-    ("a record that grew", add_anchors(2, 5, 9)),
-    ("an anchor of everything", compose(add_anchors(9), change_evidence(limits=Limits(anchor_seconds=60)))),
-    ("an anchor that is not due yet", compose(add_anchors(8), change_evidence(limits=Limits(anchor_seconds=86.5)))),
+    ("normal state progression", add_snapshots("awaiting_approval", "queued", "running", "succeeded")),
+    ("increasing anchors", add_anchors(2, 5, 9)),
+    ("last entry anchored", compose(add_anchors(9), change_evidence(limits=Limits(anchor_seconds=60)))),
+    ("anchor not yet due", compose(add_anchors(8), change_evidence(limits=Limits(anchor_seconds=86.5)))),
     (
-        "an anchor that a fault held up",
+        "anchor delayed by a fault",
         compose(add_anchors(2), change_evidence(healed_at=T + 90, limits=Limits(anchor_seconds=60))),
     ),
-    ("a viewer over two lines", add_viewer(*ALL_EVENTS)),
-    ("a viewer that left early", add_viewer(*ALL_EVENTS[:2], left_after=12.0)),
+    ("viewer with two connections", add_viewer(*ALL_EVENTS)),
+    ("viewer left early", add_viewer(*ALL_EVENTS[:2], left_after=12.0)),
     ("new code after a migration", add_lease_takeover(3, 3)),
-    ("old code that goes on with what it had", add_lease_takeover(2, 3, new_lease=False)),
-    ("production that a stranger moved", change_evidence(states=OTHER_SERVED, moved=frozenset({RUN}))),
-    ("production that a stranger moved during a later run that sent nothing", add_drift_in_later_run),
+    ("old code keeps its existing lease", add_lease_takeover(2, 3, new_lease=False)),
+    ("external production change", change_evidence(states=OTHER_SERVED, moved=frozenset({RUN}))),
+    ("external change during a later run that sent nothing", add_drift_in_later_run),
     (
-        "production that a stranger moved back before it was looked at",
+        "external revert before reconciliation",
         compose(add_resend, change_evidence(moved=frozenset({RUN}))),
     ),
 ]
@@ -166,10 +171,13 @@ def test_send_limit_is_longer_only_with_production_timings() -> None:
 @pytest.mark.parametrize(
     ("restore", "expected_prefixes"),
     [
-        (RestoreResult("succeeded", 1, 0, 0), []),
-        (RestoreResult("succeeded", 1, 1, 0), ["After the restore 1 requests"]),
-        (RestoreResult("succeeded", 1, 0, 3), ["After the restore rollbacks are not frozen in 3"]),
-        (RestoreResult("failed", 0, 0, 0), ["The run before the restore ended failed"]),
+        (RestoreResult("succeeded", before=1, after=0, open_environments=0), []),
+        (RestoreResult("succeeded", before=1, after=1, open_environments=0), ["1 requests were sent after"]),
+        (
+            RestoreResult("succeeded", before=1, after=0, open_environments=3),
+            ["3 environments have no rollback freeze"],
+        ),
+        (RestoreResult("failed", before=0, after=0, open_environments=0), ["The restore was not tested"]),
     ],
 )
 def test_restore_that_resends_or_stays_unfrozen_is_detected(
@@ -186,4 +194,5 @@ def test_evidence_without_snapshots_is_valid() -> None:
 
 
 def test_second_move_without_external_revert_is_a_violation() -> None:
+    """The effect happened twice (V1), and the first is recorded as not applied (V10)."""
     assert {violation.check for violation in find_violations(add_resend(build_valid_evidence()))} == {"V1", "V10"}

@@ -28,7 +28,7 @@ def list_v18_messages(evidence: Evidence) -> list[str]:
 @pytest.mark.parametrize("state", ["succeeded", "failed", "cancelled"])
 def test_toggle_left_on_is_detected_in_every_final_state(state: str) -> None:
     assert list_v18_messages(build_toggle_evidence(off_at=None, state=state)) == [
-        f"It {state}, and has left shield as it was for the run."
+        f"The run ended as {state} without resetting flag shield."
     ]
 
 

@@ -40,7 +40,7 @@ def test_complete_run_has_no_violations_or_leaks(scenario: Any, tmp_path: Path) 
     assert {event.organisation for event in evidence.events} == set(evidence.heads)
 
 
-def test_a_secret_is_found_in_a_log_and_in_every_table_that_holds_it(scenario: Any, tmp_path: Path) -> None:
+def test_leaked_secret_is_found_in_logs_and_tables(scenario: Any, tmp_path: Path) -> None:
     scenario.propose(build_playbook(CHAT_STEP.replace("Rolling back", f"Sign in with {TOKEN}")))
     log = tmp_path / "worker.log"
     log.write_text(f"first\nsecond {TOKEN}\n")
@@ -58,6 +58,7 @@ def test_frozen_paused_and_cancelled_run_has_no_violations(scenario: Any) -> Non
     loop.advance(rollback.pk)
     assert find_violations(collect_evidence(scenario)) == []
     lifting.lift(freeze, by=SYSTEM)
+    # Pause and resume, then cancel while a rate-limited step waits to retry.
     lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
     scenario.run(rollback)
     lifecycle.resume(rollback, by=scenario.rae, reason="Go on")

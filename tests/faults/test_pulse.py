@@ -41,4 +41,4 @@ def test_hung_web_process_is_reported_and_killed(rig: Any) -> None:
         assert not rig.children["web"].exited.wait(2 * HANG_TIMEOUT_SECONDS)  # not killed while responding
         rig.children["web"].signal(signal.SIGSTOP)
         assert rig.children["web"].exited.wait(30)
-    assert [message.split(" lived")[0] for message in pulse.hangs] == [f"The web process {rig.children['web'].pid}"]
+    assert [message.split(" was running")[0] for message in pulse.hangs] == [f"Web process {rig.children['web'].pid}"]

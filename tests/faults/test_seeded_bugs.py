@@ -27,7 +27,7 @@ def trial(scenario: Any, settings: Any, tmp_path: Path) -> Trial:
     return Trial(scenario, settings)
 
 
-def test_there_are_sixteen_bugs_and_each_has_its_scenario() -> None:
+def test_every_seeded_bug_has_a_scenario() -> None:
     assert sorted(bug.number for bug in BUGS.values()) == list(range(1, 17))
     assert set(SCENARIOS) == set(BUGS) >= {EARLY_RESPONSE_BUG, *COVERED_BY, *COVERED_BY.values()}
 
@@ -36,6 +36,7 @@ def test_early_response_is_detected_on_both_endpoints(trial: Trial) -> None:
     with seed_bug(EARLY_RESPONSE_BUG):
         reported = find_violations(SCENARIOS[EARLY_RESPONSE_BUG].play(trial))
     assert {violation.check for violation in reported} == BUGS[EARLY_RESPONSE_BUG].caught_by
+    # Each message starts with the quoted operation name.
     assert sorted(violation.what.split("”")[0] for violation in reported) == ["“approve", "“hook"]
 
 
@@ -48,7 +49,7 @@ def test_scenario_without_bug_has_no_violations(trial: Trial, name: str) -> None
 
 
 @pytest.mark.parametrize("name", sorted(set(BUGS) - {EARLY_RESPONSE_BUG}))
-def test_the_bug_is_caught(trial: Trial, name: str) -> None:
+def test_seeded_bug_is_detected(trial: Trial, name: str) -> None:
     with seed_bug(name):
         reported = find_violations(SCENARIOS[name].play(trial))
     assert BUGS[name].caught_by <= {violation.check for violation in reported}, reported

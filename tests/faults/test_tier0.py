@@ -17,7 +17,9 @@ def test_run_is_taken_over_after_crash_at_any_failpoint(result: tier0.Result) ->
     ends = {pair: run_state and run_state.state for pair, run_state in result.ends.items()}
     needing_operator = {pair for pair, state in ends.items() if state == "needs_operator"}
     assert set(ends.values()) <= {"succeeded", "needs_operator"}
-    assert {kind for _, kind in needing_operator} <= {"raw"}, "Only a request that nobody can look up needs a person."
+    assert {kind for _, kind in needing_operator} <= {"raw"}, (
+        "Only a request that cannot be reconciled may need an operator."
+    )
 
 
 def test_runs_succeed_under_every_fault(result: tier0.Result) -> None:

@@ -28,7 +28,7 @@ class TicketQueue:
         self.ending = threading.Event()
 
     def take(self) -> Ticket | None:
-        """Return the next one, or None."""
+        """Return the next ticket, or None if the queue is empty."""
         with self._lock:
             ticket = self._pending.popleft() if self._pending else None
             if not self._pending:

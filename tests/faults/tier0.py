@@ -28,7 +28,7 @@ from tests.faults.tally import Tally
 from tests.faults.viewing import Viewers
 from tests.faults.watching import RunState, RunWatcher
 
-# A playbook of one step for every class: A in one part, A in several, B, C, D.
+# A one-step playbook and its provider for each idempotency class: A (one part), A (several parts), B, C and D.
 KINDS = {"hosting": "vercel", "flags-off": "launchdarkly", "page": "pagerduty", "tell": "slack", "raw": "http"}
 CALL_FAILPOINTS = ("intent_committed", "before_send", "answered")  # behaviour depends on step kind
 OTHER_FAILPOINTS = [failpoint for failpoint in FAILPOINT_NAMES if failpoint not in CALL_FAILPOINTS]
@@ -36,7 +36,7 @@ PAIRS = [(failpoint, kind) for failpoint in CALL_FAILPOINTS for kind in KINDS] +
     zip(OTHER_FAILPOINTS, cycle(KINDS), strict=False)
 )
 ACTIONS_PER_RUN = 4
-RUNS = -(-len(ACTION_WEIGHTS) // ACTIONS_PER_RUN)
+RUNS = -(-len(ACTION_WEIGHTS) // ACTIONS_PER_RUN)  # rounded up
 END_STATES = frozenset({"succeeded", "failed", "cancelled", "needs_operator"})
 SETTLE_SECONDS = 60.0
 PROPOSAL_TIMEOUT_SECONDS = 150.0  # proposals run during faults, possibly on a busy machine

@@ -1,7 +1,7 @@
 """A fork server with everything imported, no open connections and no threads; forks worker and web processes.
 
 `python -m tests.faults.zygote` reads one JSON command per line from stdin, `{"fork": role, "log": path, "env": {…},
-"aspects": {…}}`, and responds with `{"pid": …}`. When a child exits it writes `{"ended": pid, "code": …}` (negative for
+"options": {…}}`, and responds with `{"pid": …}`. When a child exits it writes `{"ended": pid, "code": …}` (negative for
 a signal). A restart takes milliseconds instead of the seconds needed to import Django.
 """
 
@@ -79,7 +79,7 @@ def _run_child(command: dict[str, Any]) -> None:
         os.closerange(3, 256)
         faulthandler.enable()
         roles.set_parent_death_signal()
-        code = roles.run_role(command["fork"], command.get("env", {}), command.get("aspects", {}))
+        code = roles.run_role(command["fork"], command.get("env", {}), command.get("options", {}))
     except SystemExit as exit_error:
         code = exit_error.code if isinstance(exit_error.code, int) else 1
     except BaseException:

@@ -1,4 +1,7 @@
-"""Fault actions and their weights, with one module per kind of component."""
+"""Fault actions and their weights, with one module per kind of component.
+
+Fault IDs such as F6 are listed in docs/faults.md.
+"""
 
 from __future__ import annotations
 

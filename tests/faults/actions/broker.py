@@ -1,4 +1,4 @@
-"""Faults of the broker (F6)."""
+"""Broker faults (F6)."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ def _connect(injector: Injector) -> redis.Redis:
 
 
 def flush_broker(injector: Injector) -> None:
-    """F6."""
+    """F6: delete all queued messages."""
     _run_broker_command(injector, "FLUSHALL")
 
 
 def cut_broker_clients(injector: Injector) -> None:
-    """F6."""
+    """F6: close every client connection."""
     _run_broker_command(injector, "CLIENT", "KILL", "TYPE", "normal")
 
 
 def slow_broker(injector: Injector) -> None:
-    """F6."""
+    """F6: block the broker for one second."""
     _run_broker_command(injector, "DEBUG", "SLEEP", "1")
 
 

@@ -14,9 +14,9 @@ SLOW_CLIENTS, NON_READING_CLIENTS, STORM_CLIENTS = 60, 60, 120
 
 def slow_clients(injector: Injector) -> None:
     """F17: some clients never finish their request; others open a stream and never read it."""
-    requests = [_build_stream_request(injector)[:-20]] * SLOW_CLIENTS + [
-        _build_stream_request(injector)
-    ] * NON_READING_CLIENTS
+    request = _build_stream_request(injector)
+    truncated_request = _build_stream_request(injector)[:-20]
+    requests = [truncated_request] * SLOW_CLIENTS + [request] * NON_READING_CLIENTS
     _open_connections(injector, requests, "slow clients", injector.rng.uniform(2.0, 8.0))
 
 
@@ -24,7 +24,10 @@ def storm(injector: Injector) -> None:
     """F17: all viewers reconnect simultaneously."""
     injector.rig.links.reset("viewers")
     _open_connections(
-        injector, [_build_stream_request(injector)] * STORM_CLIENTS, "streams at once", injector.rng.uniform(0.5, 2.0)
+        injector,
+        [_build_stream_request(injector)] * STORM_CLIENTS,
+        "concurrent streams",
+        injector.rng.uniform(0.5, 2.0),
     )
 
 

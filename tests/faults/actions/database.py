@@ -25,7 +25,7 @@ def end_backends(injector: Injector) -> None:
     except psycopg.Error:
         return  # Postgres is down
     if row and row[0]:
-        injector.tally.record_fault("F7", f"{row[0]} backends ended", affected=leased_runs)
+        injector.tally.record_fault("F7", f"{row[0]} backends terminated", affected=leased_runs)
 
 
 def at_commit(injector: Injector) -> None:
@@ -48,13 +48,13 @@ def count_commits(injector: Injector, link: str) -> None:
 
 
 def restart_postgres(injector: Injector) -> None:
-    """F8."""
-    _restart(injector, signal.SIGINT, "restarted fast")
+    """F8: fast shutdown and restart."""
+    _restart(injector, signal.SIGINT, "restarted after fast shutdown")
 
 
 def crash_postgres(injector: Injector) -> None:
     """F8: immediate shutdown, which forces crash recovery."""
-    _restart(injector, signal.SIGQUIT, "restarted at once")
+    _restart(injector, signal.SIGQUIT, "restarted after immediate shutdown")
 
 
 def _restart(injector: Injector, signum: signal.Signals, description: str) -> None:

@@ -19,11 +19,11 @@ def _choose_link(injector: Injector) -> str | None:
 
 
 def partition(injector: Injector) -> None:
-    """F9: nothing gets through."""
+    """F9: block both directions of a link."""
     if link := _choose_link(injector):
         injector.rig.links.block(link)
         injector.heal_after(
-            link, _choose_duration(injector, link), "F9", f"{link} silent", lambda: injector.rig.links.heal(link)
+            link, _choose_duration(injector, link), "F9", f"{link} partitioned", lambda: injector.rig.links.heal(link)
         )
 
 
@@ -48,7 +48,7 @@ def slow_line(injector: Injector) -> None:
 
 
 def reset_lines(injector: Injector) -> None:
-    """F9: every connection breaks."""
+    """F9: reset every connection on a link."""
     if link := _choose_link(injector):
         leased_runs = injector.list_leased_runs(link.removesuffix("-pg"))
         if injector.rig.links.reset(link):
@@ -56,7 +56,7 @@ def reset_lines(injector: Injector) -> None:
 
 
 def cut_after_bytes(injector: Injector) -> None:
-    """F9: the next connection breaks in the middle."""
+    """F9: reset the next connection after a random number of bytes."""
     link = injector.rng.choice((*PG_LINKS, "provider"))
     injector.rig.links.cut_after(link, injector.rng.randint(1, 4000))
     injector.tally.record_fault("F9", f"{link} cut after some bytes")
@@ -79,7 +79,7 @@ def silence_viewers(injector: Injector) -> None:
         injector.rig.links.block(VIEWERS, up=True)
         seconds = injector.rng.uniform(0.5, 15.0)
         heal = injector.rig.links.heal
-        injector.heal_after(VIEWERS, seconds, "F9", "viewers silent", lambda: heal(VIEWERS), hits=False)
+        injector.heal_after(VIEWERS, seconds, "F9", "viewers blocked", lambda: heal(VIEWERS), hits=False)
 
 
 def _choose_duration(injector: Injector, link: str) -> float:

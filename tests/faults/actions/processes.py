@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def kill_worker(injector: Injector) -> None:
-    """F1."""
+    """F1: kill a worker with SIGKILL."""
     name = injector.rng.choice(WORKERS)
     leased_runs = injector.list_leased_runs(name)
     injector.rig.kill(name)
@@ -42,6 +42,6 @@ def skew_clock(injector: Injector) -> None:
 
 
 def kill_web(injector: Injector) -> None:
-    """F4."""
+    """F4: kill the web process with SIGKILL."""
     injector.rig.kill("web")
     injector.tally.record_fault("F4", "web killed")

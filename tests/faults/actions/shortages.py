@@ -22,12 +22,12 @@ SLOW_COMMIT = "commit_delay = {delay}\ncommit_siblings = 0\n"
 
 
 def full_disk(injector: Injector) -> None:
-    """F15: a process can write to no file: not to its log, the spool of results, or the anchors."""
-    _limit_temporarily(injector, "F15", "the disk takes nothing from", resource.RLIMIT_FSIZE, lambda _: 0)
+    """F15: a process cannot write to any file, including its log, result spool and anchors."""
+    _limit_temporarily(injector, "F15", "disk full for", resource.RLIMIT_FSIZE, lambda _: 0)
 
 
 def full_disk_of_postgres(injector: Injector) -> None:
-    """F15: Postgres can write to no file. It panics at the next commit and comes back once there is room."""
+    """F15: Postgres cannot write to any file. It panics at the next commit and recovers once space is available."""
     if "disk" in injector.busy:
         return
     postgres = injector.rig.databases.postgres
@@ -38,17 +38,17 @@ def full_disk_of_postgres(injector: Injector) -> None:
         postgres.ensure_running()
 
     seconds = injector.rng.uniform(0.3, 2.0)
-    injector.heal_after("disk", seconds, "F15", "the disk takes nothing from Postgres", make_room)
+    injector.heal_after("disk", seconds, "F15", "disk full for Postgres", make_room)
 
 
 def slow_disk(injector: Injector) -> None:
-    """F16: every commit waits for its disk."""
+    """F16: delay every commit."""
     if "slow disk" in injector.busy:
         return
     databases = injector.rig.databases
     databases.configure(SLOW_COMMIT.format(delay=injector.rng.choice((10_000, 50_000, 100_000))))
     seconds = injector.rng.uniform(1.0, 6.0)
-    description = "commits wait for the disk"
+    description = "slow commits"
     injector.heal_after("slow disk", seconds, "F16", description, lambda: databases.configure(""), hits=False)
 
 
@@ -56,15 +56,19 @@ def no_handles(injector: Injector) -> None:
     """F16: leave a process almost no free file descriptors."""
     spare = injector.rng.choice((0, 1, 3))
     _limit_temporarily(
-        injector, "F16", "no handles for", resource.RLIMIT_NOFILE, lambda pid: _get_fd_ceiling(pid) + spare
+        injector,
+        "F16",
+        "file descriptors exhausted for",
+        resource.RLIMIT_NOFILE,
+        lambda pid: _get_fd_ceiling(pid) + spare,
     )
 
 
 def no_memory(injector: Injector) -> None:
-    """F16: a process gets hardly any more memory."""
+    """F16: leave a process almost no free memory."""
     spare = injector.rng.choice((0, 1 << 20, 8 << 20))
     _limit_temporarily(
-        injector, "F16", "no memory for", resource.RLIMIT_AS, lambda pid: _get_virtual_memory(pid) + spare
+        injector, "F16", "memory exhausted for", resource.RLIMIT_AS, lambda pid: _get_virtual_memory(pid) + spare
     )
 
 
@@ -80,9 +84,7 @@ def busy_machine(injector: Injector) -> None:
         for hog in hogs:
             hog.kill()
 
-    injector.heal_after(
-        "processors", injector.rng.uniform(1.0, 3.0), "F16", "the processors are busy", kill_hogs, hits=False
-    )
+    injector.heal_after("processors", injector.rng.uniform(1.0, 3.0), "F16", "CPU saturated", kill_hogs, hits=False)
 
 
 def _limit_temporarily(

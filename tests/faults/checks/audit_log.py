@@ -16,7 +16,7 @@ NO_EFFECT = {"not_sent", "rejected", "reconciled_not_applied"}
 PARTIAL_EFFECTS = {"unlink", "del"}  # a multi-key deletion may stop partway and be retried
 
 
-def v10_the_record_holds(evidence: Evidence) -> Iterator[Violation]:
+def v10_audit_log_is_intact(evidence: Evidence) -> Iterator[Violation]:
     """V10: the hash chain verifies up to its head, contains all anchors and logs every attempt and effect."""
     yield from _check_hash_chains(evidence)
     yield from _check_anchors(evidence)
@@ -32,15 +32,15 @@ def _check_hash_chains(evidence: Evidence) -> Iterator[Violation]:
         previous, number = hashlib.sha256(organisation.encode()).digest(), 0
         for number, event in enumerate(events, start=1):
             if event.seq != number:
-                yield Violation("V10", organisation, f"Number {number} is missing from the record.")
+                yield Violation("V10", organisation, f"Entry {number} is missing from the audit log.")
                 break
             if event.previous_hash != previous or event.hash != _compute_hash(event, previous):
-                yield Violation("V10", organisation, f"Number {number} does not fit its hash or the record before it.")
+                yield Violation("V10", organisation, f"Entry {number} does not match its hash or the previous entry.")
                 break
             previous = event.hash
         else:
             if evidence.heads and evidence.heads.get(organisation) != (number, previous.hex()):
-                yield Violation("V10", organisation, "The head of the record names another end.")
+                yield Violation("V10", organisation, "The chain head does not match the last entry.")
 
 
 def _compute_hash(event: Event, previous: bytes) -> bytes:
@@ -55,13 +55,13 @@ def _check_anchors(evidence: Evidence) -> Iterator[Violation]:
     links = {(event.organisation, event.seq): event.hash.hex() for event in evidence.events} if evidence.anchors else {}
     for anchor in evidence.anchors:
         if links.get((anchor.organisation, anchor.seq)) != anchor.hash:
-            message = f"The link {anchor.seq} that was anchored outside is not in the record."
+            message = f"Anchored entry {anchor.seq} is not in the audit log."
             yield Violation("V10", anchor.organisation, message)
     latest_seq: dict[tuple[str, str], int] = {}
     for anchor in evidence.anchors:
         before = latest_seq.get((anchor.file, anchor.organisation), 0)
         if anchor.seq <= before:
-            message = f"The record had {before} links, and {anchor.seq} when {anchor.file} was written next."
+            message = f"The sequence in {anchor.file} did not increase: {before} is followed by {anchor.seq}."
             yield Violation("V10", anchor.organisation, message)
         latest_seq[(anchor.file, anchor.organisation)] = anchor.seq
     if evidence.limits.anchor_seconds is not None:
@@ -77,7 +77,7 @@ def _check_overdue_anchors(evidence: Evidence, anchored: Mapping[str, int]) -> I
         return
     for event in evidence.events:
         if event.committed_at < due and (event.seq or 0) > anchored.get(event.organisation, 0):
-            message = f"Number {event.seq} was recorded {evidence.collected_at - event.committed_at:.0f} s ago."
+            message = f"Entry {event.seq} was recorded {evidence.collected_at - event.committed_at:.0f}s ago."
             yield Violation("V10", event.organisation, f"{message} No anchor covers it.")
             return
 
@@ -97,14 +97,11 @@ def _check_attempt_events(evidence: Evidence) -> Iterator[Violation]:
             attempt
         )
         if attempt.state not in OPEN_STATES and attempt.transaction not in event_transactions:
-            message = f"Attempt {attempt.number} became {attempt.state} in a transaction that recorded nothing."
+            message = f"Attempt {attempt.number} became {attempt.state} in a transaction with no audit event."
             yield Violation("V10", f"{attempt.rollback} step {attempt.position}", message)
     for key in sorted(set(logged_counts) | set(expected_counts)):
         if logged_counts[key] != expected_counts[key]:
-            message = (
-                f"There are {expected_counts[key]} of “{key[2]}” among the attempts, "
-                f"and {logged_counts[key]} in the record."
-            )
+            message = f"Expected {expected_counts[key]} “{key[2]}” events, but the audit log has {logged_counts[key]}."
             yield Violation("V10", f"{key[0]} step {key[1]}", message)
 
 
@@ -129,8 +126,8 @@ def _check_effects_recorded(evidence: Evidence) -> Iterator[Violation]:
         undone = evidence.may_be_undone(rollback, attempt.position)
         harmless = (late or keyed or undone) and attempt.state == "reconciled_not_applied"
         if attempt.state in NO_EFFECT and not partly and not harmless:
-            message = f"Request {entry.id} took effect, and attempt {attempt.number} is recorded as {attempt.state}."
+            message = f"Request {entry.id} took effect, but attempt {attempt.number} is recorded as {attempt.state}."
             yield Violation("V10", f"{rollback.id} step {attempt.position}", message)
         if attempt.state in OPEN_STATES and rollback.finished_at is not None:
-            message = f"The run is {rollback.state}, and attempt {attempt.number} was never cleared up."
+            message = f"The run is {rollback.state}, but attempt {attempt.number} was never reconciled."
             yield Violation("V10", f"{rollback.id} step {attempt.position}", message)

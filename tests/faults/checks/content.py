@@ -13,7 +13,7 @@ from tests.faults.rows import ApprovalRequest, Rollback
 UNSTARTED = {"awaiting_approval", "rejected", "expired"}
 
 
-def v3_as_agreed(evidence: Evidence) -> Iterator[Violation]:
+def v3_matches_approved_plan(evidence: Evidence) -> Iterator[Violation]:
     """V3: request, attempt and plan match, and a full quorum approved exactly this plan before the start."""
     for attempt in evidence.attempts.values():
         planned_step = evidence.get_planned_step(attempt)
@@ -23,10 +23,10 @@ def v3_as_agreed(evidence: Evidence) -> Iterator[Violation]:
             yield Violation("V3", subject, f"Attempt {attempt.number} is not in the plan.")
             continue
         if not planned_step.get("rendered_when_sent") and attempt.request_digest != compute_digest(call):
-            yield Violation("V3", subject, f"Attempt {attempt.number} asks for something else than the plan.")
+            yield Violation("V3", subject, f"The request digest of attempt {attempt.number} does not match the plan.")
         for entry in evidence.entries_of.get(attempt.id, []):
             if not _matches_call(entry, planned_step.get("provider", ""), call):
-                message = f"Request {entry.id} ({entry.method} {entry.path}) is not what the plan says."
+                message = f"Request {entry.id} ({entry.method} {entry.path}) does not match the plan."
                 yield Violation("V3", subject, message)
     for rollback in evidence.rollbacks.values():
         yield from _check_approval(evidence, rollback)
@@ -61,6 +61,7 @@ def _matches_call(entry: JournalEntry, provider: str, call: Mapping[str, Any]) -
         case "upstash", "delete_prefix":
             command = _parse_body(entry)
             is_delete = isinstance(command, list) and command[0] in {"UNLINK", "DEL"}
+            # The journal truncates long bodies, so their keys cannot be checked.
             return len(entry.body) >= 8192 or (
                 is_delete and all(key.startswith(parameters["prefix"]) for key in command[1:])
             )
@@ -78,14 +79,14 @@ def _parse_body(entry: JournalEntry) -> Any:
 
 def _check_approval(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
     if rollback.plan_digest != rollback.plan_hash:
-        yield Violation("V3", rollback.id, "Its plan is not the one that its hash names.")
+        yield Violation("V3", rollback.id, "The plan does not match its hash.")
     if rollback.approved_at is None:
         if evidence.attempts_of.get(rollback.id) or rollback.state not in {*UNSTARTED, "cancelled"}:
-            yield Violation("V3", rollback.id, f"It is {rollback.state} without ever having been approved.")
+            yield Violation("V3", rollback.id, f"The run is {rollback.state} but was never approved.")
         return
     approval_request = evidence.questions.get(rollback.question)
     if approval_request is None or approval_request.content_hash != rollback.plan_hash:
-        yield Violation("V3", rollback.id, "What people agreed on is another plan.")
+        yield Violation("V3", rollback.id, "The approval request is for a different plan.")
     elif reason := find_vote_problem(approval_request, rollback):
         yield Violation("V3", rollback.id, reason)
 
@@ -95,20 +96,20 @@ def find_vote_problem(approval_request: ApprovalRequest, rollback: Rollback) -> 
     active_votes = [vote for vote in approval_request.votes if vote.withdrawn_at is None]
     approvals = [vote for vote in active_votes if vote.decision == "approve"]
     if any(vote.withdrawn_at is not None and vote.consumed_at is not None for vote in approval_request.votes):
-        return "A vote that was taken back was used."
+        return "A withdrawn approval was consumed."
     if len({vote.person for vote in approvals}) != len(approvals):
-        return "One person's vote counted twice."
+        return "One user's approval was counted twice."
     if any(vote.person == rollback.requester for vote in approvals):
-        return "Its requester agreed to it."
+        return "The requester approved their own request."
     for vote in approvals:
         if vote.content_hash != approval_request.content_hash:
-            return f"The vote of {vote.person} was for another plan."
+            return f"The approval by {vote.person} was for a different plan."
         if vote.consumed_at is None:
-            return f"The vote of {vote.person} was not used up."
+            return f"The approval by {vote.person} was not consumed."
         if vote.expires_at <= vote.consumed_at:
-            return f"The vote of {vote.person} had run out when it was used."
+            return f"The approval by {vote.person} had expired when it was consumed."
         if approval_request.seats.get(vote.seat) and vote.role not in approval_request.seats[vote.seat]:
-            return f"The vote of {vote.person} as {vote.role} does not fit its seat."
+            return f"The approval by {vote.person} as {vote.role} does not match its approver slot."
     if unfilled_slots := set(approval_request.seats) - {vote.seat for vote in approvals}:
-        return f"{len(unfilled_slots)} of the {len(approval_request.seats)} needed votes were never cast."
-    return "Somebody rejected it." if any(vote.decision == "reject" for vote in active_votes) else ""
+        return f"{len(unfilled_slots)} of {len(approval_request.seats)} required approvals are missing."
+    return "The request was rejected." if any(vote.decision == "reject" for vote in active_votes) else ""

@@ -20,7 +20,7 @@ STEP_DONE_EVENTS = {
 IDEMPOTENT_EFFECTS = {"unlink", "del", "flushdb"}  # deletions are inherently idempotent
 
 
-def v1_never_twice(evidence: Evidence) -> Iterator[Violation]:
+def v1_at_most_once(evidence: Evidence) -> Iterator[Violation]:
     """V1: each part of a step takes effect at most once; harmless repeats use the same idempotency key.
 
     - Classes C and D: at most one effect, plus one for each blind resend that two people approved.
@@ -39,14 +39,16 @@ def v1_never_twice(evidence: Evidence) -> Iterator[Violation]:
             if sum(not entry.is_false_failure for entry, _ in sent) > 1 + _count_approved_repeats(
                 evidence, rollback_id, position
             ):
-                yield Violation("V1", subject, f"It took effect {len(sent)} times: {_format_requests(sent)}.")
+                yield Violation("V1", subject, f"Took effect {len(sent)} times: {_format_requests(sent)}.")
             continue
         if len({attempt.idempotency_key for _, attempt in sent}) > 1:
-            yield Violation("V1", subject, "Its repeats bear different idempotency keys.")
+            yield Violation("V1", subject, "Retries used different idempotency keys.")
         changes = [change for entry, _ in sent for change in entry.effects if _changes_state(change)]
         max_changes = 1 + evidence.may_be_undone(evidence.rollbacks[rollback_id], position)
         if len(set(map(_signature, changes))) > 1 or (len(changes) > max_changes and not _is_deduplicated(changes)):
-            yield Violation("V1", subject, f"It changed the state {len(changes)} times: {_format_requests(sent)}.")
+            yield Violation(
+                "V1", subject, f"Changed the provider state {len(changes)} times: {_format_requests(sent)}."
+            )
 
 
 def _check_effective_attempts(evidence: Evidence) -> Iterator[Violation]:
@@ -58,7 +60,7 @@ def _check_effective_attempts(evidence: Evidence) -> Iterator[Violation]:
     for (rollback_id, position, kind, part), times in effective_counts.items():
         if times > 1 + _count_approved_repeats(evidence, rollback_id, position):
             subject = f"{rollback_id} step {position} {kind} {part}".strip()
-            yield Violation("V1", subject, f"{times} attempts of it count as effective.")
+            yield Violation("V1", subject, f"{times} attempts are recorded as effective.")
 
 
 def _count_approved_repeats(evidence: Evidence, rollback_id: str, position: int) -> int:
@@ -85,7 +87,7 @@ def _format_requests(sent: list[tuple[JournalEntry, Attempt]]) -> str:
     return ", ".join(f"request {entry.id} of attempt {attempt.number}" for entry, attempt in sent)
 
 
-def v5_in_order(evidence: Evidence) -> Iterator[Violation]:
+def v5_steps_in_order(evidence: Evidence) -> Iterator[Violation]:
     """V5: a step takes effect only after each earlier step succeeded, was skipped or failed with `continue`.
 
     A run that ends early skips its remaining steps, except those that turn off a toggle.
@@ -132,10 +134,12 @@ def v6_one_run_at_a_time(evidence: Evidence) -> Iterator[Violation]:
         ordered = sorted(runs.items(), key=lambda run: run[1])
         for (earlier_run, (_, last)), (later_run, (first, _)) in pairwise(ordered):
             if first < last:
-                yield Violation("V6", environment, f"{later_run} changed it while {earlier_run} was still at it.")
+                yield Violation(
+                    "V6", environment, f"{later_run} changed the environment while {earlier_run} was still active."
+                )
 
 
-def v13_nothing_after_cancelling(evidence: Evidence) -> Iterator[Violation]:
+def v13_no_effects_after_cancellation(evidence: Evidence) -> Iterator[Violation]:
     """V13: no intent committed after cancellation takes effect, except to turn off a toggle."""
     for rollback_id, events in evidence.events_of.items():
         cancelled = [event.committed_at for event in events if event.kind == "rollback.cancellation_asked"]
@@ -145,5 +149,5 @@ def v13_nothing_after_cancelling(evidence: Evidence) -> Iterator[Violation]:
             if _turns_off(evidence.rollbacks[rollback_id], attempt):
                 continue
             if any(entry.effects for entry in evidence.entries_of.get(attempt.id, [])):
-                message = f"Attempt {attempt.number} was intended after the cancellation, and took effect."
+                message = f"Attempt {attempt.number} started after the cancellation and took effect."
                 yield Violation("V13", f"{rollback_id} step {attempt.position}", message)

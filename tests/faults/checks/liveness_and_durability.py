@@ -36,7 +36,7 @@ def v8_never_stuck(evidence: Evidence) -> Iterator[Violation]:
             )
             if idle_seconds > evidence.limits.heal_seconds:
                 yield Violation(
-                    "V8", rollback.id, f"It has been {rollback.state} for {idle_seconds:.1f} s without any news."
+                    "V8", rollback.id, f"The run has been {rollback.state} for {idle_seconds:.1f}s with no new events."
                 )
 
 
@@ -68,10 +68,10 @@ def _awaits_step_approval(evidence: Evidence, rollback: Rollback) -> bool:
 def _find_escalation_problem(evidence: Evidence, rollback: Rollback) -> str:
     """Return why an operator escalation is unexplained or unjustified, or an empty string."""
     if not rollback.reason.strip():
-        return "It waits for a person and does not say why."
+        return "The run is waiting for an operator without a reason."
     waiting = [step for step in evidence.steps_of.get(rollback.id, []) if step.state not in {"succeeded", "skipped"}]
     if not waiting:
-        return "It waits for a person, and every step of it is done."
+        return "The run is waiting for an operator although all steps are complete."
     if waiting[0].kind != "action":
         return ""
     planned_step = rollback.planned[waiting[0].position]
@@ -85,7 +85,7 @@ def _find_escalation_problem(evidence: Evidence, rollback: Rollback) -> str:
         and _has_only_definite_responses(evidence, conflict[-1])
         and len(step_attempts) == 1
     ):
-        return "It calls a person about a request that the outside answered clearly, of a class that can be looked up."
+        return "The run escalated a reconcilable request that had a definite response."
     return ""
 
 
@@ -105,14 +105,16 @@ def list_needless_escalations(evidence: Evidence) -> list[str]:
         escalations = [
             event for event in evidence.events_of.get(rollback.id, []) if event.kind == "rollback.person_needed"
         ]
-        unclear = [event for event in escalations if "could not be seen" in event.details.get("reason", "")]
-        broken = [event for event in escalations if "The portal could not continue" in event.details.get("reason", "")]
+        unclear = [event for event in escalations if "Could not determine within" in event.details.get("reason", "")]
+        broken = [
+            event for event in escalations if "stopped because of an internal error" in event.details.get("reason", "")
+        ]
         if unclear or broken:
             run_ids.append(rollback.id)
     return run_ids
 
 
-def v9_answers_are_kept(evidence: Evidence) -> Iterator[Violation]:
+def v9_acknowledged_writes_persist(evidence: Evidence) -> Iterator[Violation]:
     """V9: acknowledged operations are in the database, and definitely rejected ones are not."""
     yield from _check_rejected_votes(evidence)
     for operation in evidence.operations:
@@ -134,7 +136,7 @@ def _check_rejected_votes(evidence: Evidence) -> Iterator[Violation]:
             (vote.person, vote.decision) == (person, decision) for vote in approval_request.votes
         )
         if cast and set(outcomes.values()) == {"fail"}:
-            yield Violation("V9", next(iter(outcomes)), f"“{decision}” was answered with a no, and the vote is there.")
+            yield Violation("V9", next(iter(outcomes)), f"“{decision}” returned an error, but the decision was saved.")
 
 
 def _find_lost_write(evidence: Evidence, operation: Operation) -> str:
@@ -145,16 +147,24 @@ def _find_lost_write(evidence: Evidence, operation: Operation) -> str:
         return _find_lost_withdrawal(evidence, operation, rollback)
     if operation.f in EVENTS_BY_OPERATION and (rollback or "rollback" in value):
         event_kinds = {event.kind for event in evidence.events_of.get(rollback, [])}
-        return "" if EVENTS_BY_OPERATION[operation.f] & event_kinds else f"the record does not know it of {rollback}."
+        return (
+            ""
+            if EVENTS_BY_OPERATION[operation.f] & event_kinds
+            else f"the audit log has no matching event for {rollback}."
+        )
     if operation.f in {"freeze", "lift"}:
         freezes = [freeze for freeze in evidence.freezes if freeze.id == str(value.get("freeze"))]
         if not freezes or (operation.f == "lift" and freezes[0].lifted_at is None):
-            return f"freeze {value.get('freeze')} is not so."
+            return f"the change to freeze {value.get('freeze')} was not saved."
     if operation.f == "hook" and str(value.get("delivery")) not in evidence.deliveries:
         return f"delivery {value.get('delivery')} is unknown."
     if "event" in value:
         kinds = {event.kind for event in evidence.events_of.get(str(value.get("subject")), [])}
-        return "" if value["event"] in kinds else f"the record has no {value['event']} of {value.get('subject')}."
+        return (
+            ""
+            if value["event"] in kinds
+            else f"the audit log has no {value['event']} event for {value.get('subject')}."
+        )
     return ""
 
 
@@ -162,14 +172,16 @@ def _find_lost_withdrawal(evidence: Evidence, operation: Operation, rollback_id:
     person, rollback = str(operation.value.get("person", "")), evidence.rollbacks.get(rollback_id)
     approval_request = evidence.questions.get(rollback.question) if rollback else None
     votes = [vote for vote in approval_request.votes if vote.person == person] if approval_request else []
-    return "" if any(vote.withdrawn_at is not None for vote in votes) else f"the vote of {person} still stands."
+    return (
+        "" if any(vote.withdrawn_at is not None for vote in votes) else f"the approval by {person} was not withdrawn."
+    )
 
 
 def _find_lost_vote(evidence: Evidence, operation: Operation, rollback_id: str) -> str:
     person = str(operation.value.get("person", ""))
     if step_request := evidence.questions.get(str(operation.value.get("question"))):
         cast = any((vote.person, vote.decision) == (person, operation.f) for vote in step_request.votes)
-        return "" if cast else f"no such vote of {person} on question {step_request.id}."
+        return "" if cast else f"no matching decision by {person} on approval request {step_request.id}."
     rollback = evidence.rollbacks.get(rollback_id)
     if rollback is None:
         return f"rollback {rollback_id} is unknown."
@@ -184,4 +196,4 @@ def _find_lost_vote(evidence: Evidence, operation: Operation, rollback_id: str) 
     votes = [vote for approval_request in approval_requests for vote in approval_request.votes]
     if any(vote.decision == operation.f and person in {"", vote.person} for vote in votes):
         return ""
-    return f"no such vote of {person or 'anybody'} on {rollback_id}."
+    return f"no matching decision by {person or 'anyone'} on {rollback_id}."

@@ -9,7 +9,7 @@ from tests.faults.evidence import Evidence, JournalEntry, Violation
 from tests.faults.rows import Freeze, Rollback
 
 
-def v2_intended_first(evidence: Evidence) -> Iterator[Violation]:
+def v2_intent_before_request(evidence: Evidence) -> Iterator[Violation]:
     """V2: an attempt's intent is committed before the provider receives its request."""
     for entry, attempt, rollback in evidence.sent:
         if evidence.intents[attempt.id] > entry.received_at + evidence.limits.slack:
@@ -17,7 +17,7 @@ def v2_intended_first(evidence: Evidence) -> Iterator[Violation]:
             yield Violation("V2", f"{rollback.id} step {attempt.position}", message)
 
 
-def v4_nothing_after_a_freeze(evidence: Evidence) -> Iterator[Violation]:
+def v4_no_requests_during_freeze(evidence: Evidence) -> Iterator[Violation]:
     """V4: no intent commits during a freeze, and no request arrives more than the send limit after one."""
     for attempt in evidence.attempts.values():
         rollback = evidence.rollbacks[attempt.rollback]
@@ -49,17 +49,17 @@ def _find_active_freeze(evidence: Evidence, rollback: Rollback, timestamp: float
     return None
 
 
-def v15_nothing_besides(evidence: Evidence) -> Iterator[Violation]:
+def v15_no_untracked_requests(evidence: Evidence) -> Iterator[Violation]:
     """V15: every mutating request belongs to an attempt or notice, and no attempt repeats a request."""
     first_requests: dict[tuple[str, str, str, str], JournalEntry] = {}
     for entry in evidence.journal:
         if entry.attempt_id not in evidence.attempts and get_marker(entry) not in evidence.notices:
-            message = f"{entry.method} {entry.path} was sent outside of every attempt (“{entry.attempt_id}”)."
+            message = f"{entry.method} {entry.path} does not belong to any attempt (“{entry.attempt_id}”)."
             yield Violation("V15", f"{entry.slug} request {entry.id}", message)
         elif entry.attempt_id:
             key = (entry.attempt_id, entry.method, entry.path, entry.digest)
             if earlier_request := first_requests.get(key):
-                message = f"It repeats request {earlier_request.id} of the same attempt {entry.attempt_id}."
+                message = f"Duplicates request {earlier_request.id} within attempt {entry.attempt_id}."
                 yield Violation("V15", f"{entry.slug} request {entry.id}", message)
             first_requests[key] = entry
 

@@ -14,7 +14,7 @@ from tests.faults.rows import Rollback, Step
 STEP_APPROVED_EVENT = "rollback.step_agreed"
 
 
-def v17_its_people_first(evidence: Evidence) -> Iterator[Violation]:
+def v17_step_approved_before_request(evidence: Evidence) -> Iterator[Violation]:
     """V17: no request is sent before all required approvers approved that exact step of that plan."""
     for entry, attempt, rollback in evidence.sent:
         if attempt.kind != "apply":
@@ -27,7 +27,7 @@ def v17_its_people_first(evidence: Evidence) -> Iterator[Violation]:
             if reason := _find_approval_problem(evidence, rollback, step, entry.received_at):
                 subject = f"{rollback.id} step {attempt.position}"
                 yield Violation(
-                    "V17", subject, f"Request {entry.id} came before step {step.position} might begin: {reason}"
+                    "V17", subject, f"Request {entry.id} was sent before step {step.position} was approved: {reason}"
                 )
 
 
@@ -38,9 +38,9 @@ def _find_approval_problem(evidence: Evidence, rollback: Rollback, step: Step, t
         request for request in evidence.questions.values() if request.subject == step.id and request.state == "granted"
     ]
     if not granted:
-        return "nobody has agreed to it."
+        return "no approval was granted."
     if granted[0].content_hash != expected_hash:
-        return "what people agreed to is another step."
+        return "the approval is for a different step."
     if reason := find_vote_problem(granted[0], rollback):
         return reason
     approval_times = [
@@ -51,7 +51,7 @@ def _find_approval_problem(evidence: Evidence, rollback: Rollback, step: Step, t
     return (
         ""
         if approval_times and min(approval_times) <= timestamp + evidence.limits.slack
-        else "its people agreed later."
+        else "the approval came later."
     )
 
 

@@ -9,7 +9,7 @@ from tests.faults.evidence import Evidence, Violation
 from tests.faults.rows import Rollback
 
 
-def v18_nothing_stays_on(evidence: Evidence) -> Iterator[Violation]:
+def v18_no_toggle_left_on(evidence: Evidence) -> Iterator[Violation]:
     """V18: a run's last change to a toggle's flag comes from the `turns_off` step."""
     for rollback in evidence.rollbacks.values():
         toggles = {
@@ -17,7 +17,7 @@ def v18_nothing_stays_on(evidence: Evidence) -> Iterator[Violation]:
         }
         if toggles and rollback.state in FINAL_STATES:
             for flag in sorted(_find_flags_left_on(evidence, rollback)):
-                yield Violation("V18", rollback.id, f"It {rollback.state}, and has left {flag} as it was for the run.")
+                yield Violation("V18", rollback.id, f"The run ended as {rollback.state} without resetting flag {flag}.")
 
 
 def _find_flags_left_on(evidence: Evidence, rollback: Rollback) -> set[str]:

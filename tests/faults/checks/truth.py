@@ -9,16 +9,16 @@ from typing import Any
 from tests.faults.evidence import Evidence, JournalEntry, Violation
 from tests.faults.rows import Rollback, Step
 
+# Parses a run summary such as "Completed: steps 1, 2. Outcome unknown: step 4. Not completed: steps 5–7."
 STEP_SUMMARY_RE = re.compile(
-    r"(done|partly done|unclear|being checked|skipped|asked to undo, but not seen to be undone|undone|not done): "
-    r"([^.]*)\.",
-    re.I,
+    r"(Completed|Sent, not yet verified|Partially completed|Outcome unknown|Checking outcome|Skipped"
+    r"|Undo requested, not yet verified|Undone|Not completed|Still running): (none|steps? [\d, –]+)\."
 )
 FINAL_STATES = {"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"}
 FLAG_STATE_BY_ACTION = {"flags_off": False, "flags_on": True}
 
 
-def v7_the_screen_is_true(evidence: Evidence) -> Iterator[Violation]:
+def v7_reported_outcome_is_accurate(evidence: Evidence) -> Iterator[Violation]:
     """V7: success means provider state matches the plan; failure and cancellation summaries match the journal."""
     for rollback in evidence.rollbacks.values():
         yield from _check_compensations(evidence, rollback)
@@ -36,11 +36,11 @@ def _check_final_state(evidence: Evidence, key: str, states: list[str]) -> Itera
     """Check that the run still exists and never left a final state."""
     end = next((number for number, state in enumerate(states) if state in FINAL_STATES), None)
     if key not in evidence.rollbacks:
-        yield Violation("V7", key, f"It was seen as {states[-1]}, and the database does not know it.")
+        yield Violation("V7", key, f"The run was observed as {states[-1]} but is missing from the database.")
     elif end is not None:
         later_states = [state for state in (*states[end:], evidence.rollbacks[key].state) if state != states[end]]
         if later_states:
-            yield Violation("V7", key, f"It was seen as {states[end]}, and later as {later_states[0]}.")
+            yield Violation("V7", key, f"The run was observed as {states[end]} and later as {later_states[0]}.")
 
 
 def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
@@ -53,7 +53,7 @@ def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Vio
         effects = [entry for attempt in sent for entry in evidence.entries_of.get(attempt.id, []) if entry.effects]
         late = [entry for entry in effects if (entry.effect_at or 0) > event.committed_at + evidence.limits.slack]
         if not sent or late:
-            message = f"Step {event.details.get('position')} was said to be put back before it was."
+            message = f"Step {event.details.get('position')} was reported as undone before the undo took effect."
             yield Violation("V7", rollback.id, message)
 
 
@@ -73,10 +73,10 @@ def _check_succeeded_steps(evidence: Evidence, rollback: Rollback) -> Iterator[V
         if step.state not in {"succeeded", "skipped"} and not (
             step.state == "failed" and step.on_failure == "continue"
         ):
-            yield Violation("V7", rollback.id, f"It succeeded while step {step.position} is {step.state}.")
+            yield Violation("V7", rollback.id, f"The run succeeded while step {step.position} is {step.state}.")
         if step.state == "succeeded" and not _is_adopted(evidence, rollback, step):
             for part in _list_parts_without_effect(evidence, rollback, step, effects):
-                message = f"Step {step.position} {part} is shown as done, and nothing happened on the outside."
+                message = f"Step {step.position} {part} is shown as completed but had no effect at the provider."
                 yield Violation("V7", rollback.id, message)
 
 
@@ -118,19 +118,20 @@ def _check_step_summary(evidence: Evidence, rollback: Rollback) -> Iterator[Viol
     happened = {
         position for (position, _), entries in effects.items() if not all(entry.is_false_failure for entry in entries)
     }
-    if "done" not in positions_by_status:
-        yield Violation("V7", rollback.id, f"It {rollback.state} without saying what was done.")
+    if "completed" not in positions_by_status:
+        yield Violation("V7", rollback.id, f"The run ended as {rollback.state} without listing its completed steps.")
         return
-    for position in sorted(happened & positions_by_status.get("not done", set())):
-        yield Violation("V7", rollback.id, f"Step {position} is listed as not done, and it took effect.")
+    for position in sorted(happened & positions_by_status.get("not completed", set())):
+        yield Violation("V7", rollback.id, f"Step {position} is listed as not completed but took effect.")
     for step in evidence.steps_of.get(rollback.id, []):
-        if step.position in positions_by_status["done"] and not _is_adopted(evidence, rollback, step):
+        if step.position in positions_by_status["completed"] and not _is_adopted(evidence, rollback, step):
             for part in _list_parts_without_effect(evidence, rollback, step, effects):
-                message = f"Step {step.position} {part} is listed as done, and nothing happened on the outside."
+                message = f"Step {step.position} {part} is listed as completed but had no effect at the provider."
                 yield Violation("V7", rollback.id, message)
 
 
 def _parse_positions(text: str) -> set[int]:
+    """Expand a list such as "steps 1, 3–5" to its positions."""
     spans = [(int(first), int(last or first)) for first, last in re.findall(r"(\d+)(?:–(\d+))?", text)]
     return {number for first, last in spans for number in range(first, last + 1)}
 
@@ -164,10 +165,12 @@ def _check_provider_state(evidence: Evidence, rollback: Rollback) -> Iterator[Vi
             target = planned_step["parameters"]["deployment"]
             others = sorted(_get_served_deployments(evidence, planned_step) - {target})
             if others:
-                yield Violation("V7", rollback.id, f"It succeeded, and {', '.join(others)} is served, not {target}.")
+                yield Violation(
+                    "V7", rollback.id, f"The run succeeded, but {', '.join(others)} is served instead of {target}."
+                )
         for flag, on in _iter_flag_states(evidence, rollback, step, planned_step):
             if on is not FLAG_STATE_BY_ACTION[planned_step["action"]]:
-                yield Violation("V7", rollback.id, f"It succeeded, and the flag {flag} is {'on' if on else 'off'}.")
+                yield Violation("V7", rollback.id, f"The run succeeded, but flag {flag} is {'on' if on else 'off'}.")
 
 
 def _get_served_deployments(evidence: Evidence, planned_step: Mapping[str, Any]) -> set[str]:

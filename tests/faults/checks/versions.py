@@ -13,5 +13,8 @@ def v16_only_current_code(evidence: Evidence) -> Iterator[Violation]:
     for rollback, snapshots in evidence.sightings_of.items():
         for before, after in pairwise(snapshots):
             if before.database_epoch is not None and after.fence > before.fence and after.code < before.database_epoch:
-                message = f"Code of epoch {after.code} took it after the database was of epoch {before.database_epoch}."
+                message = (
+                    f"Code at epoch {after.code} leased the run after the database reached epoch "
+                    f"{before.database_epoch}."
+                )
                 yield Violation("V16", rollback, message)

@@ -9,7 +9,7 @@ from tests.faults.evidence import Evidence, Frame, ViewerSession, Violation
 MAX_LISTED = 5  # sequence numbers per message
 
 
-def v11_viewers_end_with_the_truth(evidence: Evidence) -> Iterator[Violation]:
+def v11_viewers_receive_every_event(evidence: Evidence) -> Iterator[Violation]:
     """V11: sequence numbers increase, a full fragment equals the page, and viewers end at the database state."""
     yield from _check_fragments(evidence)
     for session in evidence.viewings:
@@ -17,7 +17,7 @@ def v11_viewers_end_with_the_truth(evidence: Evidence) -> Iterator[Violation]:
         yield from _check_completeness(evidence, session)
     for rollback_id, numbers in evidence.log_lines.items():
         if list(numbers) != list(range(1, len(numbers) + 1)):
-            yield Violation("V11", rollback_id, "The numbers of its log lines have a gap or a double.")
+            yield Violation("V11", rollback_id, "The log line numbers have a gap or a duplicate.")
 
 
 def _check_fragments(evidence: Evidence) -> Iterator[Violation]:
@@ -26,16 +26,18 @@ def _check_fragments(evidence: Evidence) -> Iterator[Violation]:
     for frame in evidence.frames:
         previous_seq = last_ids.get((frame.viewer, frame.connection))
         if previous_seq is not None and frame.id <= previous_seq:
-            yield Violation("V11", frame.viewer, f"Number {frame.id} came after {previous_seq}.")
+            yield Violation("V11", frame.viewer, f"Frame {frame.id} arrived after frame {previous_seq}.")
         last_ids[(frame.viewer, frame.connection)] = frame.id
         if frame.full and frame.page and frame.full != frame.page:
-            yield Violation("V11", frame.viewer, f"The fragment at number {frame.id} is not what the page shows.")
+            yield Violation("V11", frame.viewer, f"The fragment in frame {frame.id} differs from the page.")
         if frame.rollback:
             last_frames[(frame.viewer, frame.rollback)] = frame
     for (viewer, rollback_id), frame in last_frames.items():
         rollback = evidence.rollbacks.get(rollback_id)
         if rollback and frame.state != rollback.state:
-            yield Violation("V11", viewer, f"It ended with {frame.state}, and {rollback_id} is {rollback.state}.")
+            yield Violation(
+                "V11", viewer, f"The last frame shows {frame.state}, but {rollback_id} is {rollback.state}."
+            )
 
 
 def _check_order(session: ViewerSession) -> Iterator[Violation]:
@@ -43,7 +45,7 @@ def _check_order(session: ViewerSession) -> Iterator[Violation]:
     previous_seq = 0
     for received in session.received_events:
         if received.seq <= previous_seq:
-            message = f"Number {received.seq} came after {previous_seq}, over its line {received.connection}."
+            message = f"Event {received.seq} arrived after event {previous_seq} on connection {received.connection}."
             yield Violation("V11", session.viewer, message)
         previous_seq = max(previous_seq, received.seq)
 
@@ -54,10 +56,7 @@ def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[
     for received in session.received_events:
         event = events_by_seq.get(received.seq)
         if event is None or (event.kind, event.subject) != (received.kind, received.subject):
-            message = (
-                f"It was shown {received.kind} as number {received.seq}, "
-                f"and the record has {event and event.kind} there."
-            )
+            message = f"Received {received.kind} as event {received.seq}, but the audit log has {event and event.kind}."
             yield Violation("V11", session.viewer, message)
     received_seqs = {received.seq for received in session.received_events}
     due = session.left_at - evidence.limits.shown_seconds
@@ -69,5 +68,5 @@ def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[
     )
     if missing:
         listed_seqs = ", ".join(map(str, missing[:MAX_LISTED]))
-        message = f"{len(missing)} events never reached it: number {listed_seqs}{' …' if missing[MAX_LISTED:] else ''}."
+        message = f"{len(missing)} events were never received: {listed_seqs}{' …' if missing[MAX_LISTED:] else ''}."
         yield Violation("V11", session.viewer, message)
