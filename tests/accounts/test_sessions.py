@@ -141,7 +141,7 @@ def deactivate(ada: Person, rae: Person, browser: Client) -> None:
     lifecycle.deactivate_person(rae, by=ada)
 
 
-def take_the_role(ada: Person, rae: Person, browser: Client) -> None:
+def remove_role(ada: Person, rae: Person, browser: Client) -> None:
     lifecycle.revoke_role(rae, Role.objects.get(organisation=ada.organisation, slug="reliability-partner"), by=ada)
 
 
@@ -158,7 +158,7 @@ def end_sessions_from_other_session(ada: Person, rae: Person, browser: Client) -
 
 
 @pytest.mark.parametrize(
-    "action", [deactivate, take_the_role, sign_out, change_password_in_other_session, end_sessions_from_other_session]
+    "action", [deactivate, remove_role, sign_out, change_password_in_other_session, end_sessions_from_other_session]
 )
 def test_page_stream_closes_when_access_is_revoked(
     ada: Person, rae: Person, port: int, incident: Any, action: Callable[[Person, Person, Client], None]

@@ -41,7 +41,7 @@ class Account:
     email: str
     email_verified: Any = True
     groups: list[str] = field(default_factory=list)
-    name: str = "Somebody"
+    name: str = "Test User"
     authenticated_at: float = field(default_factory=time.time)
 
 
@@ -97,7 +97,7 @@ class Provider:
         if self.obeys_prompt and (params.get("prompt") == "login" or too_old):
             self.person.authenticated_at = time.time()
         code = secrets.token_urlsafe(16)
-        self.codes[code] = {**params, "person": self.person, "asked_at": self.person.authenticated_at}
+        self.codes[code] = {**params, "person": self.person, "auth_time": self.person.authenticated_at}
         return f"{redirect_uri}?{urlencode({'code': code, **state})}"
 
     def exchange(self, form: dict[str, str]) -> dict[str, Any] | None:
@@ -116,7 +116,7 @@ class Provider:
             "aud": CLIENT_ID,
             "iat": int(time.time()),
             "exp": int(time.time()) + 300,
-            "auth_time": int(grant["asked_at"]),
+            "auth_time": int(grant["auth_time"]),
             "nonce": grant.get("nonce", ""),
             "email": person.email,
             "email_verified": person.email_verified,
@@ -155,30 +155,30 @@ def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
             parts = urlsplit(self.path)
             provider.request_log.append((parts.path, _parse_query(parts.query)))
             if parts.path == "/.well-known/openid-configuration":
-                self.answer(200, provider.configuration())
+                self.send_json(200, provider.configuration())
             elif parts.path == "/keys":
-                self.answer(200, provider.public_keys())
+                self.send_json(200, provider.public_keys())
             elif parts.path == "/userinfo":
                 payload = provider.get_userinfo(self.headers.get("Authorization", "").removeprefix("Bearer "))
-                self.answer(200 if payload else 401, payload or {"error": "invalid_token"})
+                self.send_json(200 if payload else 401, payload or {"error": "invalid_token"})
             elif parts.path == "/authorize":
                 self.send_response(302)
                 self.send_header("Location", provider.authorize(_parse_query(parts.query)))
                 self.end_headers()
             else:
-                self.answer(404, {})
+                self.send_json(404, {})
 
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
             form = _parse_query(body)
             provider.request_log.append((self.path, form))
             if parse_client_credentials(self.headers.get("Authorization", ""), form) != (CLIENT_ID, CLIENT_SECRET):
-                self.answer(401, {"error": "invalid_client"})
+                self.send_json(401, {"error": "invalid_client"})
                 return
             tokens = provider.exchange(form) if form.get("grant_type") == "authorization_code" else None
-            self.answer(200 if tokens else 400, tokens or {"error": "invalid_grant"})
+            self.send_json(200 if tokens else 400, tokens or {"error": "invalid_grant"})
 
-        def answer(self, status: int, response_body: dict[str, Any]) -> None:
+        def send_json(self, status: int, response_body: dict[str, Any]) -> None:
             body = json.dumps(response_body).encode()
             self.send_response(status)
             self.send_header("Content-Type", "application/json")

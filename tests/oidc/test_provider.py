@@ -54,6 +54,7 @@ def test_discovery_document_conforms_to_standard(provider: Provider) -> None:
 def test_authorization_code_flow_succeeds(provider: Provider, method: str) -> None:
     client, metadata = build_relying_party(provider, method)
     verifier, nonce = generate_token(48), generate_token(20)
+    # The last sign-in is an hour old, so prompt=login must refresh auth_time to pass the max_age check below.
     provider.person.authenticated_at = time.time() - 3600
     authorization_url, state = client.create_authorization_url(
         metadata["authorization_endpoint"], code_verifier=verifier, nonce=nonce, prompt="login", max_age=0
@@ -83,6 +84,7 @@ def test_code_is_single_use_and_requires_pkce_verifier(provider: Provider) -> No
         metadata["authorization_endpoint"], code_verifier=verifier, nonce="n"
     )
     callback_url = send_request(authorization_url).headers["location"]
+    # The wrong verifier is rejected and consumes the code, so the correct verifier then fails too.
     with pytest.raises(Exception, match="invalid_grant"):
         client.fetch_token(
             metadata["token_endpoint"], authorization_response=callback_url, code_verifier=generate_token(48)

@@ -68,9 +68,8 @@ def token_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
         service_token = TokenFactory(person=None, organisation=tenant.organisation, scopes=sorted(scopes))
         resources = tenant.get_object_ids("everything")
         actors[name] = Actor("everything", "", personal_token.header, resources, ALL_PERMISSIONS, scopes)
-        service_permissions = {SEE}.union(
-            *(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, set()) for scope in scopes)
-        )  # organisation-wide visibility
+        # Every service token has organisation-wide visibility, whatever its scopes.
+        service_permissions = {SEE}.union(*(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, set()) for scope in scopes))
         actors[f"service {name}"] = Actor(
             "service", "", service_token.header, resources, frozenset(service_permissions), scopes, is_service=True
         )

@@ -226,13 +226,13 @@ EQUIVALENT_PAGES: dict[str, str] = {
 }
 # Operations that deliberately have no equivalent page.
 EXEMPT_OPERATIONS: dict[str, str] = {
-    "openapi": "the published description of the API",
-    "list_providers": "what the product can connect: the same for everybody, and published",
-    "list_deployments": "a part of the service's page, which leaves it out for those who may not see the inside",
-    "get_deployment": "a part of the service's page, which leaves it out for those who may not see the inside",
-    "get_traffic": "a part of the service's page, which leaves it out for those who may not see the inside",
-    "list_occupancies": "a part of the service's page, which leaves it out for those who may not see the inside",
-    "ask_gate": "only pipelines ask it; its reasons are those of freezes, so it asks for the inside as well",
-    "create_findings": "pipelines try a text that they do not save; the page saves it",
-    "create_start": "no token acts alone, whoever has it",
+    "openapi": "the public API schema",
+    "list_providers": "the provider catalogue is public and the same for everyone",
+    "list_deployments": "a section of the service page, hidden from users without internal access",
+    "get_deployment": "a section of the service page, hidden from users without internal access",
+    "get_traffic": "a section of the service page, hidden from users without internal access",
+    "list_occupancies": "a section of the service page, hidden from users without internal access",
+    "ask_gate": "used only by pipelines; exposes freeze reasons, so it requires internal access",
+    "create_findings": "pipelines validate a playbook without saving it; the page always saves",
+    "create_start": "break-glass is never allowed with a token",
 }

@@ -122,7 +122,7 @@ def get_object_kind(route: Route, parameter: str) -> str:
     for prefix_pattern, name, kind in PARAMETER_OBJECTS:
         if name == parameter and re.match(prefix_pattern, route.path):
             return kind
-    raise LookupError(f"{route}: say in tests/security/path_parameters.py what {{{parameter}}} of {route.path} names.")
+    raise LookupError(f"{route}: map {{{parameter}}} of {route.path} in tests/security/path_parameters.py.")
 
 
 def get_object_kinds(route: Route) -> dict[str, str]:

@@ -77,14 +77,12 @@ REQUIRES_SEE = requires(SEE)
 REASON = {"reason": "Because of the test"}
 VOTE = {"decision": "approve", "plan_hash": "{plan_hash}"}
 REDEPLOYMENT_BODY = {"version": "v3", "root_cause": "A typo", "evidence": "A test"}
-NO_PERSONA = frozenset({"whoever the organisation has allowed to act alone"})
+NO_PERSONA = frozenset({"unassigned: break-glass is never allowed with a token"})
 REQUIRED_APPROVERS = frozenset({"approver", "founder"})
 UNFREEZE_APPROVERS = frozenset({"admin", "everything"})  # may freeze; the operator requested it, so cannot vote
 INCIDENT = {"incident": "{incident}"}
 COUNTERPART_BODY = {"connection": "{connection}", "reference": "Q1"}
-OWNER_OR_ADMIN = AccessRule(
-    permissions=frozenset({ADMINISTER}), personas=frozenset({"responder"}), scopes=WRITE
-)  # owner or admin
+OWNER_OR_ADMIN = AccessRule(permissions=frozenset({ADMINISTER}), personas=frozenset({"responder"}), scopes=WRITE)
 ON_CALL = frozenset({"viewer"})  # in rotation
 RELEASE_PERMISSIONS = (SEE_INTERNAL, REGISTER_DEPLOYMENTS)  # either one allows listing releases
 INVITEE_ONLY = AccessRule(personas=frozenset({"viewer"}))
@@ -92,44 +90,44 @@ FUTURE_PERIOD = {"starts_at": "2030-01-01T00:00:00Z", "ends_at": "2030-01-02T00:
 MAINTENANCE_BODY = {"title": "Upgrade", "parts": ["The portal"], **FUTURE_PERIOD}
 
 AUTHENTICATION = {
-    "account_login": public("this is where one signs in"),
-    "account_logout": public("whoever is out stays out"),
-    "account_inactive": public("says that an account was switched off"),
-    "account_reset_password": public("whoever forgot their password cannot sign in"),
-    "account_reset_password_done": public("says that a mail was sent, whether it was or not"),
-    "account_reset_password_from_key": public("the key of the mail is the proof"),
-    "account_reset_password_from_key_done": public("says that a password was chosen"),
+    "account_login": public("the sign-in page"),
+    "account_logout": public("signing out is harmless without a session"),
+    "account_inactive": public("shown to deactivated users, who cannot sign in"),
+    "account_reset_password": public("for users who cannot sign in"),
+    "account_reset_password_done": public("shows the same confirmation whether or not an email was sent"),
+    "account_reset_password_from_key": public("authorised by the key in the reset email"),
+    "account_reset_password_from_key_done": public("confirms the password reset"),
     "account_change_password": SIGNED_IN,
     "account_set_password": SIGNED_IN,
     "account_reauthenticate": SIGNED_IN,
-    "accounts:set_up": public("the secret of the link is the proof, once"),
-    "mfa_authenticate": public("the second step of signing in"),
-    "passkey_options": public("a passkey is proof of its own"),
-    "passkey_sign_in": public("a passkey is proof of its own"),
-    "single_sign_on": public("leads to the organisation's sign-in service"),
-    "single_sign_on_return": public("what the sign-in service signed is the proof"),
-    "client_file": public("our own code, and nothing of anybody's"),
-    "single_sign_on_logout": public("the sign-in service itself calls it, and signs whom it has signed out"),
-    "readyz": public("says what is up, and nothing of anybody's"),
-    "metrics": public("the operator's token is the proof; without it there is no such page"),
-    "playbooks:schema": public("the published description of the format"),
-    "communications:link": public("the signature of the link is the proof"),
-    "communications:link_stream": public("the signature of the link is the proof"),
-    "communications:link_now": public("the signature of the link is the proof"),
-    "communications:public": public("an administrator has opened it to everybody, else it is not there"),
-    "communications:feed": public("an administrator has opened it to everybody, else it is not there"),
-    "communications:rss": public("an administrator has opened it to everybody, else it is not there"),
-    "communications:calendar": public("an administrator has opened it to everybody, else it is not there"),
-    "communications:notice": public("an administrator has opened it to everybody, else it is not there"),
-    "communications:subscribe": public("whoever reads the open page may ask for mails; the address itself agrees"),
-    "communications:subscribe_by_link": public("the signature of the link is the proof"),
-    "communications:subscription": public("the signature in the mail is the proof"),
-    "communications:agreement": public("the signature in the mail is the proof"),
-    "communications:create_receipt": public("the signature in the notification is the proof"),
-    "providers:hook": public("the provider's signature is the proof"),
-    "gallery": public("examples only, and only in the demo"),
-    "gallery_page": public("examples only, and only in the demo"),
-    "api:openapi": public("the published description of the API"),
+    "accounts:set_up": public("authorised by the one-time secret in the link"),
+    "mfa_authenticate": public("the second step of sign-in"),
+    "passkey_options": public("part of passkey sign-in"),
+    "passkey_sign_in": public("authenticated by the passkey"),
+    "single_sign_on": public("redirects to the identity provider"),
+    "single_sign_on_return": public("authenticated by the identity provider's signed token"),
+    "client_file": public("serves the client's code, which contains no tenant data"),
+    "single_sign_on_logout": public("called by the identity provider with a signed logout token"),
+    "readyz": public("reports readiness and contains no tenant data"),
+    "metrics": public("authorised by the operator's token; returns 404 without it"),
+    "playbooks:schema": public("the public playbook schema"),
+    "communications:link": public("authorised by the signed link"),
+    "communications:link_stream": public("authorised by the signed link"),
+    "communications:link_now": public("authorised by the signed link"),
+    "communications:public": public("exists only if an administrator has published the status page"),
+    "communications:feed": public("exists only if an administrator has published the status page"),
+    "communications:rss": public("exists only if an administrator has published the status page"),
+    "communications:calendar": public("exists only if an administrator has published the status page"),
+    "communications:notice": public("exists only if an administrator has published the status page"),
+    "communications:subscribe": public("anyone can subscribe to a public status page, with email confirmation"),
+    "communications:subscribe_by_link": public("authorised by the signed link"),
+    "communications:subscription": public("authorised by the signed link in the email"),
+    "communications:agreement": public("authorised by the signed link in the email"),
+    "communications:create_receipt": public("authorised by the signed link in the notification"),
+    "providers:hook": public("authenticated by the provider's signature"),
+    "gallery": public("sample content, available only in demo mode"),
+    "gallery_page": public("sample content, available only in demo mode"),
+    "api:openapi": public("the public API schema"),
 }
 PEOPLE = {
     "accounts:people": INTERNAL_ONLY,
@@ -237,7 +235,7 @@ APPROVALS = {
     ),
     "approvals:create_reminder": INTERNAL_ONLY,
     "approvals:create_withdrawal": AccessRule(personas=frozenset({"approver"})),
-    "approvals:create_retraction": AccessRule(personas=frozenset({"whoever wanted to loosen a control"})),
+    "approvals:create_retraction": AccessRule(personas=frozenset({"unassigned: the requester of a control change"})),
     "approvals:create_acknowledgement": SIGNED_IN,
     "approvals:break_glass": INTERNAL_ONLY,
     "approvals:create_permission": requires(ADMINISTER, body={"allowed": "no"}),
@@ -603,7 +601,7 @@ LEARNING = {
     "drills:create_cancellation": requires(DECLARE, body=REASON),
     "drills:create_calendar": requires(SEE_INTERNAL, body={"name": "My phone"}),
     "drills:create_revocation": AccessRule(permissions=frozenset({ADMINISTER}), personas=frozenset({"viewer"})),
-    "drills:feed": public("the signature of the address is the proof"),
+    "drills:feed": public("authorised by the signed URL"),
     "getting_started:start": requires(ADMINISTER),
     "getting_started:find_places": requires(ADMINISTER, body={"provider": "vercel", "token": "unknown"}),
     "getting_started:create_connection": requires(

@@ -61,7 +61,7 @@ class AdvisoryHandler(BaseHTTPRequestHandler):
 def advisory_server(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[type[AdvisoryHandler]]:
     """Serve the fake advisory API at ADVISORIES_URL."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    handler_class = type("OwnSource", (AdvisoryHandler,), {})
+    handler_class = type("PerTestHandler", (AdvisoryHandler,), {})  # a subclass, so overrides do not leak
     with ThreadingHTTPServer(("127.0.0.1", 0), handler_class) as server:
         Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
         settings.ADVISORIES_URL = f"http://127.0.0.1:{server.server_port}"
@@ -72,7 +72,7 @@ def advisory_server(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[
 def test_vulnerability_is_reported_with_id_and_fixed_version(advisory_server: type[AdvisoryHandler]) -> None:
     report = dependency_audit.audit_packages([SAFE_PACKAGE, VULNERABLE_PACKAGE])
     assert [(finding.level, finding.text) for finding in report.findings] == [
-        (ERROR, "leaky 2.0 has a known flaw, PYSEC-2026-1: It leaks. Fixed in 2.1.")
+        (ERROR, "leaky 2.0 has a known vulnerability (PYSEC-2026-1): It leaks. Fixed in 2.1.")
     ]
     assert report.exit_code == EXIT_VULNERABLE
 
@@ -124,7 +124,7 @@ def test_command_exits_incomplete_when_advisory_api_is_unreachable(
     assert exc_info.value.code == EXIT_INCOMPLETE
     output = capsys.readouterr().out
     assert "not audited" in output
-    assert "no known flaw" not in output
+    assert "no known vulnerabilities" not in output
 
 
 def test_all_installed_packages_are_audited() -> None:

@@ -62,7 +62,7 @@ def assert_no_leak(text: str, credentials: Mapping[str, Any], location: str) -> 
     """Fail if `text` contains any secret of the credentials, in any encoding."""
     secrets = [secret for secret in extract_secrets(credentials) if len(secret) >= 12]
     for line in text.splitlines():
-        assert redact(line, secrets) == line, f"{location} tells a credential: {redact(line, secrets)[:500]}"
+        assert redact(line, secrets) == line, f"{location} leaks a credential: {redact(line, secrets)[:500]}"
 
 
 def capture_output(adapter_call: Callable[[], Any]) -> str:
@@ -102,9 +102,11 @@ def _exercise_action(
 )
 def test_leaked_canary_is_detected_in_every_encoding(encode: Callable[[str], str]) -> None:
     known_credentials = {"token": make_canary("any", "token")}
-    assert_no_leak("a rollback of the portal", known_credentials, "nobody")
-    with pytest.raises(AssertionError, match="somebody tells a credential"):
-        assert_no_leak(f"first line\nbefore {encode(known_credentials['token'])} after", known_credentials, "somebody")
+    assert_no_leak("a rollback of the portal", known_credentials, "clean text")
+    with pytest.raises(AssertionError, match="canary text leaks a credential"):
+        assert_no_leak(
+            f"first line\nbefore {encode(known_credentials['token'])} after", known_credentials, "canary text"
+        )
 
 
 @pytest.mark.parametrize("slug", registry.BUILT_IN_PROVIDERS)
@@ -117,11 +119,11 @@ def test_adapter_does_not_leak_valid_credentials(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     if slug not in simulators.describe():
-        pytest.skip("it has no simulator; that it tells nothing of what is refused is tried below")
+        pytest.skip("no simulator; covered by the rejected-credentials test below")
     caplog.set_level(logging.DEBUG)
     provider, access = registry.get_provider(slug), connect(slug)
     output = "\n".join(exercise_provider(provider, access, replace(attempt_context, deadline_seconds=5)))
-    assert log or not provider.actions, "something was really asked"
+    assert log or not provider.actions, "the adapter sent no requests"
     assert_no_leak("\n".join([output, *log, caplog.text]), access.credentials, provider.name)
 
 
@@ -174,20 +176,23 @@ def test_credentials_echoed_by_provider_are_not_leaked(
     caplog.set_level(logging.DEBUG)
     credentials = plant_webhook_secrets(scenario)
     run = scenario.approve(scenario.propose(PLAYBOOK))
+    # Each provider responds with an error that echoes its credentials.
     for slug, provider_credentials in credentials.items():
         echoed_secrets = " and ".join(extract_secrets(provider_credentials))
         body = f'{{"error": {{"message": "bad {echoed_secrets}"}}, "message": "bad {echoed_secrets}"}}'
         scenario.outside.inject_fault("status", slug=slug, status=400, body=body, times=9)
     run = scenario.run(run)
     assert run.state in {"failed", "needs_operator"}
-    assert any("bad" in step.message for step in run.steps.all()), "what it said is told, without the secret"
+    assert any("bad" in step.message for step in run.steps.all()), (
+        "the provider's error should be shown, with the secret redacted"
+    )
     assert_no_leak_anywhere(scenario, run, credentials, broker_messages, caplog.text)
 
 
-def plant_webhook_secrets(stage: Scenario) -> dict[str, Any]:
+def plant_webhook_secrets(scenario: Scenario) -> dict[str, Any]:
     """Give every connection the webhook secret it can have; return all credentials by provider."""
     credentials_by_provider = {}
-    for connection in Connection.objects.filter(organisation=stage.organisation):
+    for connection in Connection.objects.filter(organisation=scenario.organisation):
         provider, provider_credentials = (
             registry.get_provider(connection.provider),
             dict(credentials.load_config(connection).credentials),
@@ -205,16 +210,16 @@ def plant_webhook_secrets(stage: Scenario) -> dict[str, Any]:
 
 
 def assert_no_leak_anywhere(
-    stage: Scenario, run: Rollback, credentials: dict[str, Any], broker_messages: list[str], log_text: str
+    scenario: Scenario, run: Rollback, credentials: dict[str, Any], broker_messages: list[str], log_text: str
 ) -> None:
     """Check every table row, every page and API response about the run, the broker messages and the log."""
     wake.hint_sender.pending.join()
-    assert broker_messages, "hints were sent"
+    assert broker_messages, "no broker messages were sent"
     assert_no_leak("\n".join(broker_messages), credentials, "a message to the broker")
     assert_no_leak(log_text, credentials, "the log")
     for table, text in _dump_tables():
         assert_no_leak(text, credentials, f"the table {table}")
-    for url, text in _fetch_pages(stage, run):
+    for url, text in _fetch_pages(scenario, run):
         assert_no_leak(text, credentials, url)
 
 
@@ -225,8 +230,12 @@ def _dump_tables() -> Iterator[tuple[str, str]]:
             yield table, "\n".join(row[0] for row in cursor.fetchall())
 
 
-def _fetch_pages(stage: Scenario, run: Rollback) -> Iterator[tuple[str, str]]:
-    browser_client, api_client, run_path = browser_for(stage.ava), api_client_for(stage.rae), f"/rollbacks/{run.pk}"
+def _fetch_pages(scenario: Scenario, run: Rollback) -> Iterator[tuple[str, str]]:
+    browser_client, api_client, run_path = (
+        browser_for(scenario.ava),
+        api_client_for(scenario.rae),
+        f"/rollbacks/{run.pk}",
+    )
     connections = [f"/connections/{connection.pk}/" for connection in Connection.objects.all()]
     run_pages = [f"{run_path}/{suffix}" for suffix in ("", "plan/", "progress/", "deeds/", "changes/", "steps/1/")]
     pages = [*run_pages, "/rollbacks/log/", f"/incidents/{run.incident_id}/", "/connections/", *connections]

@@ -64,30 +64,34 @@ def tenant(db: None, monkeypatch: pytest.MonkeyPatch) -> Iterator[Tenant]:
 
 def test_erasure_removes_personal_data_from_every_table(tenant: Tenant) -> None:
     person, admin = tenant.people["everything"], tenant.people["admin"]
+    # Spread the person's data through every write operation, a note and a rollback plan.
     for route in OPERATIONS:
         row = find_access_rule(route.method, route.name)
         if row and row.body and route.method != "GET":
             _call_operation(route, row, tenant)
     notes.add_note(Incident.objects.earliest("pk"), by=admin, text=f"thanks,\n{NAME.upper()}! Call {PHONE} or {EMAIL}.")
     run = _propose_rollback(tenant)
+    # Erasure is blocked while the person is involved in an active rollback.
     for persona, reason in {
         "everything": "is named in its plan",
         "requester": "proposed it",
-        "approver": "voted on it",
+        "approver": "reviewed it",
     }.items():
-        with pytest.raises(ApplicationError, match=f"is not over, and .* {reason}"):
+        with pytest.raises(ApplicationError, match=f"is still active, and .* {reason}"):
             erasure.erase(tenant.people[persona], by=admin)
     Rollback.objects.filter(state="awaiting_approval").update(state="cancelled")
+    # Write the name to all remaining text columns too, and confirm that it is in more than 50 tables.
     _write_to_all_columns(f"{NAME} was here")
     assert len({row.partition(":")[0] for row in _find_rows_containing("Zelda", EMAIL, PHONE)}) > 50
 
+    # After erasure the data is gone, and the audit chain and plan hash still verify.
     erasure.erase(person, by=admin)
     assert _find_rows_containing("Zelda", EMAIL, PHONE) == []
     with connection.cursor() as cursor:
         cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")  # run the deferred constraint checks
     assert verify_chain(tenant.organisation.pk)[1] is None
     run.plan.refresh_from_db()
-    assert run.plan.hash == run.plan_hash, "what people approved can still be told"
+    assert run.plan.hash == run.plan_hash, "the approved plan hash must survive erasure"
 
 
 def _call_operation(route: Route, rule: AccessRule, tenant: Tenant) -> None:

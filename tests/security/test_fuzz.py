@@ -12,7 +12,7 @@ from tests.security.world import PERSONAS
 SECONDS = float(os.environ.get("FUZZ_SECONDS", "5"))
 ROLE = os.environ.get("FUZZ_ROLE", "")
 PRIMARY_ROLE = "everything"
-MIN_REQUESTS = 80  # requests
+MIN_REQUESTS = 80
 
 
 def test_fuzzed_requests_cause_no_errors_or_undocumented_responses(db: None, token_actors: dict[str, Actor]) -> None:
@@ -25,7 +25,11 @@ def test_fuzzed_requests_cause_no_errors_or_undocumented_responses(db: None, tok
             for role in [ROLE] if ROLE else [PRIMARY_ROLE, other_roles[(index + round_number) % len(other_roles)]]:
                 if not fuzz_run.is_over:
                     fuzzing.fuzz_operation(
-                        fuzz_run, operation, token_actors[role], 5 if round_number else 1, round_number
+                        fuzz_run,
+                        operation,
+                        token_actors[role],
+                        examples=5 if round_number else 1,  # the first round covers every operation quickly
+                        seed_value=round_number,
                     )
     print(
         f"{sum(fuzz_run.request_counts.values())} requests to {len(fuzz_run.request_counts)} of {len(operations)} "
@@ -33,6 +37,6 @@ def test_fuzzed_requests_cause_no_errors_or_undocumented_responses(db: None, tok
     )
     print(dict(fuzz_run.status_counts.most_common()))
     assert not fuzz_run.faults, "\n\n".join(fuzz_run.faults.values())
-    assert ROLE or len(fuzz_run.actors) > len(other_roles) / 2, "everybody takes part"
-    assert {200, 404, 422} <= set(fuzz_run.status_counts), "most was refused at the door, so nothing was tried"
+    assert ROLE or len(fuzz_run.actors) > len(other_roles) / 2, "too few roles were exercised"
+    assert {200, 404, 422} <= set(fuzz_run.status_counts), "most requests were rejected before reaching a handler"
     assert 401 not in fuzz_run.status_counts

@@ -51,7 +51,7 @@ def test_links_are_masked_in_log_during_database_outage(log: StringIO, name: str
         raise OperationalError("server closed the connection unexpectedly")
     except OperationalError:
         errors.server_error(RequestFactory().get(reverse(name, args=SECRET_URL_ARGS[name])))
-    assert "the database is away: GET '/" in log.getvalue()
+    assert "database unavailable: GET '/" in log.getvalue()
     assert SECRET not in log.getvalue()
 
 

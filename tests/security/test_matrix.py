@@ -27,7 +27,7 @@ for area_route in [*PAGES, *OPERATIONS]:
 
 def test_routes_and_access_rules_match_one_to_one() -> None:
     assert [str(route) for route in ROUTES if find_access_rule(route.method, route.name) is None] == [], (
-        "Say in tests/security/table.py who may use it."
+        "Add an access rule to tests/security/table.py."
     )
     route_keys = {str(route) for route in ROUTES} | {route.name for route in ROUTES} | {"gallery", "gallery_page"}
     assert sorted(set(ACCESS_RULES) - route_keys) == []
@@ -44,11 +44,11 @@ def test_route_enforces_its_access_rule(
     assert not violations, "\n".join(violations)
 
 
-def _find_violations(route: Route, actors: Actors, sides: Tenants) -> Iterator[str]:
+def _find_violations(route: Route, actors: Actors, tenants: Tenants) -> Iterator[str]:
     """Request the route as each boundary actor and yield every violation of its access rule."""
     rule = find_access_rule(route.method, route.name)
     if rule is None:
-        yield "Say in tests/security/table.py who may use it."
+        yield "Add an access rule to tests/security/table.py."
         return
     yield from _check_unauthenticated(route, rule, actors[REMOVED_PERSONA])
     active_actors = {name: actor for name, actor in actors.items() if name != REMOVED_PERSONA}
@@ -70,7 +70,8 @@ def _find_violations(route: Route, actors: Actors, sides: Tenants) -> Iterator[s
         )
         for name in {denied_name, SUPERUSER_PERSONA}:
             yield from (
-                f"{name}: {violation}" for violation in _check_tenant_isolation(route, rule, active_actors[name], sides)
+                f"{name}: {violation}"
+                for violation in _check_tenant_isolation(route, rule, active_actors[name], tenants)
             )
 
 
@@ -104,14 +105,14 @@ def _check_unauthenticated(route: Route, rule: AccessRule, removed: Actor) -> It
     if has_tenant_object(route):
         responses.append(anonymous.request(route, rule, None))
         if responses[0].fingerprint != responses[1].fingerprint:
-            yield "anonymous: what is there and what is missing differ"
+            yield "anonymous: responses differ for existing and missing objects"
     for actor, response in [
         *((anonymous, anonymous_response) for anonymous_response in responses),
         (removed, removed.request(route, rule, removed.resources)),
     ]:
         yield from (f"{actor.name}: {violation}" for violation in _check_response_invariants(route, response))
         if not rule.public_reason and not response.requires_authentication:
-            yield f"{actor.name} was let in: {response.status} {response.text}"
+            yield f"{actor.name} was allowed: {response.status} {response.text}"
 
 
 def _should_allow(route: Route, rule: AccessRule, actor: Actor) -> bool:
@@ -123,14 +124,16 @@ def _check_member(route: Route, rule: AccessRule, actor: Actor, response: Respon
     yield from _check_response_invariants(route, response)
     was_allowed = not response.is_denied and not response.requires_authentication
     if not rule.public_reason and was_allowed != _should_allow(route, rule, actor):
-        yield f"{'was' if was_allowed else 'was not'} let in: {response.status} {response.text}"
+        yield f"was {'allowed' if was_allowed else 'denied'}: {response.status} {response.text}"
     if actor.name == STAKEHOLDER_PERSONA and route.method == "GET":
-        yield from (f"reads “{leak}”" for leak in sorted(set(INTERNAL_DATA_RE.findall(response.full_text))))
+        yield from (
+            f"can read internal data “{leak}”" for leak in sorted(set(INTERNAL_DATA_RE.findall(response.full_text)))
+        )
 
 
-def _check_tenant_isolation(route: Route, rule: AccessRule, actor: Actor, sides: Tenants) -> Iterator[str]:
+def _check_tenant_isolation(route: Route, rule: AccessRule, actor: Actor, tenants: Tenants) -> Iterator[str]:
     """Check that foreign objects look missing. The tenants are built alike, so one direction is enough."""
-    foreign_response = actor.request(route, rule, sides[1].get_object_ids(SUPERUSER_PERSONA), as_htmx=True)
+    foreign_response = actor.request(route, rule, tenants[1].get_object_ids(SUPERUSER_PERSONA), as_htmx=True)
     yield from _check_foreign_looks_missing(route, foreign_response, actor.request(route, rule, None, as_htmx=True))
 
 
@@ -139,12 +142,12 @@ def _check_foreign_looks_missing(route: Route, foreign: ResponseSummary, missing
     if foreign.fingerprint != missing.fingerprint:
         yield f"foreign and missing differ: {foreign.status} {foreign.text} / {missing.status} {missing.text}"
     if not foreign.is_denied and foreign.status not in {401, METHOD_NOT_ALLOWED}:
-        yield f"a foreign thing answered {foreign.status} {foreign.text}"
+        yield f"a foreign object returned {foreign.status} {foreign.text}"
 
 
 def _check_response_invariants(route: Route, response: ResponseSummary) -> Iterator[str]:
     """Check that the request caused no server error and that a GET wrote nothing."""
     if response.status >= 500 and route.name != "readyz":
-        yield f"broke: {response.status} {response.text}"
+        yield f"server error: {response.status} {response.text}"
     if route.method == "GET" and response.written_tables:
-        yield f"reading wrote to {', '.join(response.written_tables)}"
+        yield f"GET wrote to {', '.join(response.written_tables)}"

@@ -64,11 +64,14 @@ def submit_url_everywhere(ada: Person, url: str) -> Iterator[tuple[str, Any]]:
     def post(path: str, body: dict[str, Any]) -> Any:
         return client.post(f"/api/v1{path}", body, content_type=content_type)
 
-    yield "a connection's address", post("/connections", {**CONNECTION, "base_url": url})
+    yield "connection base URL", post("/connections", {**CONNECTION, "base_url": url})
     public_url = "https://93.184.215.14"
-    yield "a setting", post("/connections", {**CONNECTION, "base_url": public_url, "settings": {"console": url}})
+    yield (
+        "connection setting",
+        post("/connections", {**CONNECTION, "base_url": public_url, "settings": {"console": url}}),
+    )
     path = "/services/portal/environments"
-    yield "a public address", post(path, {"name": "production", "public_url": url})
+    yield "environment public URL", post(path, {"name": "production", "public_url": url})
 
 
 @pytest.mark.parametrize("url", UNSAFE_URLS)
@@ -122,16 +125,17 @@ def internal_server(serve: Any, monkeypatch: pytest.MonkeyPatch) -> RawServer:
 def test_row_39_host_is_resolved_once_per_request_and_ip_is_pinned(
     internal_server: RawServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # DNS rebinding: the host resolves to a public IP address first and to loopback afterwards.
     resolver = FakeResolver(["93.184.215.14"], ["127.0.0.1"])
     monkeypatch.setattr(socket, "getaddrinfo", resolver)
     url = f"http://evil.example:{internal_server.port}/"
     egress_policy.validate_url(url)
-    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+    with pytest.raises(http_client.NotSentError, match="is not a public host"):
         http_client.send(http_client.Request("X", "GET", url, {}))
-    assert resolver.lookups == ["evil.example"] * 2, "once when it was saved and once when it was used"
+    assert resolver.lookups == ["evil.example"] * 2, "expected one lookup on save and one on use"
     monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{internal_server.port}")
     http_client.send(http_client.Request("X", "GET", url, {}))
-    assert len(resolver.lookups) == 3, "the connection goes to the address that was looked at, not to the name again"
+    assert len(resolver.lookups) == 3, "the connection must use the checked IP address without another lookup"
     assert [request.headers["host"] for request in internal_server.requests] == [f"evil.example:{internal_server.port}"]
 
 
@@ -141,7 +145,7 @@ def test_row_39_unresolvable_host_is_checked_again_on_use(
     monkeypatch.setattr(socket, "getaddrinfo", FakeResolver([], ["127.0.0.1"]))
     url = f"http://late.example:{internal_server.port}/"
     egress_policy.validate_url(url)
-    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+    with pytest.raises(http_client.NotSentError, match="is not a public host"):
         http_client.send(http_client.Request("X", "GET", url, {}))
     assert internal_server.requests == []
 
@@ -151,7 +155,7 @@ def test_row_39_host_with_any_private_ip_is_not_called(
     internal_server: RawServer, monkeypatch: pytest.MonkeyPatch, private_ip: str
 ) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", FakeResolver(["93.184.215.14", private_ip]))
-    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+    with pytest.raises(http_client.NotSentError, match="is not a public host"):
         http_client.send(http_client.Request("X", "GET", f"http://half.example:{internal_server.port}/", {}))
     assert internal_server.requests == []
 
@@ -164,7 +168,7 @@ def test_row_40_no_http_client_follows_redirects(
     server = serve(respond_with(status, b"", {"Location": f"{target.url}/latest/"}))
     check_result = run_check(environment, {"url": f"{server.url}/"})
     assert not check_result.ok
-    assert f"answered {status}" in check_result.message
+    assert f"returned {status}" in check_result.message
     api = ApiClient("X", "", lambda access: {"Authorization": "Bearer a-token"})
     assert api.read(ConnectionConfig(server.url, {}, {}), "/").status == status
     assert api.mutate(ConnectionConfig(server.url, {}, {}), attempt_context, "POST", "/").status == status
@@ -188,6 +192,7 @@ def test_row_41_user_supplied_url_is_limited_to_one_scheme_and_port(
     ada: Person, empty_allowlist: None, url: str
 ) -> None:
     ServiceFactory(organisation=ada.organisation, slug="portal")
+    # The last field is the environment's public URL.
     *_, (_, response) = submit_url_everywhere(ada, url)
     assert response.status_code == 422
     assert response.json()["code"] == "address_not_allowed"
@@ -217,7 +222,9 @@ HEADER_BOMB = b"HTTP/1.1 200 OK\r\n" + b"".join(b"X-%d: %s\r\n" % (n, b"a" * 800
 def test_row_41_gzip_and_header_bombs_are_not_expanded_or_stored(serve: Any, environment: Environment) -> None:
     gzip_server = serve(respond_with(200, GZIP_BOMB, {"Content-Encoding": "gzip"}))
     assert len(fetch(f"{gzip_server.url}/").body) <= MAX_RESPONSE_BYTES
-    assert gzip_server.requests[0].headers["accept-encoding"] == "identity", "it never asks for a packed answer"
+    assert gzip_server.requests[0].headers["accept-encoding"] == "identity", (
+        "compressed responses must not be requested"
+    )
     with pytest.raises(ProviderError):
         fetch(f"{serve(respond_with_bytes(HEADER_BOMB)).url}/")
 
@@ -228,7 +235,7 @@ def test_row_42_url_check_sends_no_credentials_and_truncates_output(serve: Any, 
     sent_headers = server.requests[0].headers
     assert not {"authorization", "cookie", "proxy-authorization"} & set(sent_headers)
     assert not result.ok
-    assert "inside" not in result.message, "the body is not shown"
+    assert "inside" not in result.message, "the response body must not be shown"
     assert max(len(text) for _, text in result.readings) < MAX_EXCERPT_LENGTH + 100
 
 
@@ -284,6 +291,7 @@ def test_row_42_only_guarded_modules_open_connections() -> None:
     }
     assert violations == set()
     assert set(provider_modules) >= GUARDED_MODULES
+    # The modules that are exempt must still go through the guard or stay local.
     psycopg_modules = {name for name, tree in provider_modules.items() if "psycopg.connect(" in ast.unparse(tree)}
     assert psycopg_modules == {SQL_MODULE}
     assert "egress_policy.resolve(" in ast.unparse(provider_modules[SQL_MODULE])

@@ -13,7 +13,7 @@ METHODS = {route.name: route.method for route in OPERATIONS}
 
 def test_every_operation_has_an_equivalent_page_or_an_exemption() -> None:
     assert sorted([*EQUIVALENT_PAGES, *EXEMPT_OPERATIONS]) == OPERATION_NAMES, (
-        "Say in tests/security/pairs.py which page does the same."
+        "Add the equivalent page or an exemption to tests/security/pairs.py."
     )
     assert {page.removeprefix("POST ") for page in EQUIVALENT_PAGES.values()} <= {page.name for page in PAGES}
 
@@ -31,12 +31,13 @@ def test_page_and_operation_allow_the_same_personas() -> None:
         assert page_rule, page
         if (api_rule.permissions, api_rule.personas) != (page_rule.permissions, page_rule.personas):
             mismatches.append(
-                f"{operation} lets in {format_allowed_personas(api_rule)}, {page} {format_allowed_personas(page_rule)}"
+                f"{operation} allows {format_allowed_personas(api_rule)}, but {page} allows "
+                f"{format_allowed_personas(page_rule)}"
             )
     assert not mismatches, "\n".join(mismatches)
 
 
 def format_allowed_personas(rule: AccessRule) -> str:
     return (
-        ", ".join(persona for persona, permissions in PERSONAS.items() if rule.allows(persona, permissions)) or "nobody"
+        ", ".join(persona for persona, permissions in PERSONAS.items() if rule.allows(persona, permissions)) or "no one"
     )

@@ -38,11 +38,12 @@ def stream_body(content_type: bytes, *sizes: int) -> tuple[dict[str, Any], int]:
 @pytest.mark.parametrize("content_type", [MULTIPART, JSON])
 def test_anonymous_body_is_limited_to_one_megabyte(content_type: bytes) -> None:
     scope, retained_bytes = stream_body(content_type, *[MEGABYTE // 2] * 40)
-    assert retained_bytes == MEGABYTE + 1
+    assert retained_bytes == MEGABYTE + 1  # one extra byte marks the body as oversized
     with pytest.raises(RequestDataTooBig):
-        SizeLimitedRequest(scope, BytesIO()).POST  # noqa: B018 - reading it is the deed
+        SizeLimitedRequest(scope, BytesIO()).POST  # noqa: B018 - accessing it triggers the check
     with pytest.raises(RequestDataTooBig):
         SizeLimitedRequest(scope, BytesIO()).body  # noqa: B018
+    # A body of exactly the limit is accepted.
     scope, retained_bytes = stream_body(content_type, MEGABYTE)
     assert retained_bytes == MEGABYTE
     assert SizeLimitedRequest(scope, BytesIO(b"{}")).body == b"{}"

@@ -176,7 +176,7 @@ OVERSIZED_JSON = {
     "deep": b'{"id":"evt_1","type":' + b"[" * 40 + b"]" * 40 + b"}",
     "very deep": b'{"id":' + b"[" * 200_000 + b"]" * 200_000 + b"}",
     "wide": b'{"id":"evt_1","type":[' + b",".join([b"1"] * 10_001) + b"]}",
-    "many names": json.dumps({f"n{number}": 1 for number in range(10_001)}).encode(),
+    "many keys": json.dumps({f"n{number}": 1 for number in range(10_001)}).encode(),
 }
 
 
@@ -201,6 +201,7 @@ def test_row_33_form_encoded_api_body_and_excess_form_fields_are_rejected(ada: P
 
 def test_row_37_webhook_rate_limit_applies_per_connection(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(webhooks, "MAX_DELIVERIES_PER_WINDOW", 3)
+    # The clock is 10 seconds into a one-minute window, so Retry-After is 50.
     monkeypatch.setattr(webhooks.time, "time", lambda: 1_800_000_010.0)
     noisy, quiet = create_connection(), create_connection()
     bodies = [BODY.replace(b"evt_1", b"evt_%d" % number) for number in range(5)]

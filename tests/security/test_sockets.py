@@ -55,30 +55,30 @@ def build_request(method: bytes, path: bytes, *headers: bytes, body: bytes = b""
 
 
 UNUSUAL_REQUESTS = {
-    "another method": (build_request(b"PUT", b"/accounts/login/"), {405, 403}),
-    "a method nobody knows": (build_request(b"BREW", b"/accounts/login/"), {400, 403, 405}),
-    "tracing": (build_request(b"TRACE", b"/accounts/login/"), {403, 405}),
-    "options": (build_request(b"OPTIONS", b"/rollbacks/"), {200, 302, 405}),
-    "the head alone": (build_request(b"HEAD", b"/accounts/login/"), {200, 405}),
-    "deleting an operation that only reads": (build_request(b"DELETE", b"/api/v1/incidents"), {401, 405}),
-    "a method in a header": (build_request(b"GET", b"/healthz", b"X-HTTP-Method-Override: DELETE\r\n"), {200}),
-    "two slashes": (build_request(b"GET", b"//evil.example/accounts/login/"), {302, 404}),
-    "no slash at the end": (build_request(b"GET", b"/accounts/login"), {301, 404}),
-    "climbing up": (build_request(b"GET", b"/accounts/%2e%2e/%2e%2e/etc/passwd"), {302, 404}),
-    "climbing up, plainly": (build_request(b"GET", b"/static/../../rollback_portal/settings.py"), {302, 400, 404}),
-    "a parameter in the path": (build_request(b"GET", b"/accounts/login/;admin=1"), {302, 404}),
-    "a backslash": (build_request(b"GET", b"/\\evil.example/"), {302, 400, 404}),
-    "a line break in the path": (
+    "unsupported method": (build_request(b"PUT", b"/accounts/login/"), {405, 403}),
+    "unknown method": (build_request(b"BREW", b"/accounts/login/"), {400, 403, 405}),
+    "TRACE": (build_request(b"TRACE", b"/accounts/login/"), {403, 405}),
+    "OPTIONS": (build_request(b"OPTIONS", b"/rollbacks/"), {200, 302, 405}),
+    "HEAD": (build_request(b"HEAD", b"/accounts/login/"), {200, 405}),
+    "DELETE on a read-only operation": (build_request(b"DELETE", b"/api/v1/incidents"), {401, 405}),
+    "method override header": (build_request(b"GET", b"/healthz", b"X-HTTP-Method-Override: DELETE\r\n"), {200}),
+    "double slash": (build_request(b"GET", b"//evil.example/accounts/login/"), {302, 404}),
+    "no trailing slash": (build_request(b"GET", b"/accounts/login"), {301, 404}),
+    "encoded path traversal": (build_request(b"GET", b"/accounts/%2e%2e/%2e%2e/etc/passwd"), {302, 404}),
+    "plain path traversal": (build_request(b"GET", b"/static/../../rollback_portal/settings.py"), {302, 400, 404}),
+    "path parameter": (build_request(b"GET", b"/accounts/login/;admin=1"), {302, 404}),
+    "backslash": (build_request(b"GET", b"/\\evil.example/"), {302, 400, 404}),
+    "CRLF in the path": (
         build_request(b"GET", b"/accounts/login/%0d%0aLocation:%20//evil.example"),
         {302, 404},
     ),
     "NUL in the path": (build_request(b"GET", b"/people/%00/"), {302, 400, 404}),
-    "another host": (b"GET /accounts/login/ HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n", {400}),
-    "no host": (b"GET /accounts/login/ HTTP/1.1\r\nConnection: close\r\n\r\n", {200, 400}),
-    "two hosts": (build_request(b"GET", b"/accounts/login/", b"Host: evil.example\r\n"), {200, 400}),
-    "another host in the line": (build_request(b"GET", b"http://evil.example/rollbacks/"), {302, 400, 404}),
-    "another host by a proxy": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Host: evil.example\r\n"), {302}),
-    "another scheme by a proxy": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Proto: https\r\n"), {302}),
+    "foreign Host header": (b"GET /accounts/login/ HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n", {400}),
+    "missing Host header": (b"GET /accounts/login/ HTTP/1.1\r\nConnection: close\r\n\r\n", {200, 400}),
+    "duplicate Host header": (build_request(b"GET", b"/accounts/login/", b"Host: evil.example\r\n"), {200, 400}),
+    "absolute URL with a foreign host": (build_request(b"GET", b"http://evil.example/rollbacks/"), {302, 400, 404}),
+    "X-Forwarded-Host": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Host: evil.example\r\n"), {302}),
+    "X-Forwarded-Proto": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Proto: https\r\n"), {302}),
 }
 
 
@@ -116,24 +116,27 @@ def build_webhook_request(*headers: bytes, body: bytes) -> bytes:
 OVERSIZED_BODY = b'{"id":"' + b"a" * MEGABYTE + b'"}'
 BAD_LENGTH_REQUESTS = {
     "too large": (build_webhook_request(b"Content-Length: %d\r\n" % len(OVERSIZED_BODY), body=OVERSIZED_BODY), {413}),
-    "too large in pieces": (
+    "too large, chunked": (
         build_webhook_request(
             b"Transfer-Encoding: chunked\r\n", body=b"%x\r\n%s\r\n0\r\n\r\n" % (len(OVERSIZED_BODY), OVERSIZED_BODY)
         ),
         {413},
     ),
-    "less than nothing": (build_webhook_request(b"Content-Length: -1\r\n", body=b"{}"), {400}),
-    "not a number": (build_webhook_request(b"Content-Length: 2x\r\n", body=b"{}"), {400}),
-    "two lengths": (build_webhook_request(b"Content-Length: 2\r\nContent-Length: 5\r\n", body=b"{}xxx"), {400}),
-    "a length and pieces": (
+    "negative length": (build_webhook_request(b"Content-Length: -1\r\n", body=b"{}"), {400}),
+    "non-numeric length": (build_webhook_request(b"Content-Length: 2x\r\n", body=b"{}"), {400}),
+    "duplicate Content-Length": (
+        build_webhook_request(b"Content-Length: 2\r\nContent-Length: 5\r\n", body=b"{}xxx"),
+        {400},
+    ),
+    "Content-Length and chunked": (
         build_webhook_request(b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"),
         {400},
     ),
-    "pieces that are none": (
+    "invalid chunk size": (
         build_webhook_request(b"Transfer-Encoding: chunked\r\n", body=b"zz\r\n{}\r\n0\r\n\r\n"),
         {400},
     ),
-    "an unknown coding": (
+    "unknown transfer coding": (
         build_webhook_request(b"Transfer-Encoding: gzip, chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"),
         {400, 401},
     ),
@@ -168,6 +171,7 @@ def test_row_31_compressed_body_is_never_decompressed(port: int, path: bytes, en
     response = send_raw(
         port, build_request(b"POST", path, JSON, b"Content-Encoding: " + encoding + b"\r\n", length, body=GZIPPED)
     )
+    # The API requires a token before it reads the body, so it returns 401.
     assert parse_statuses(response) == [415 if path == WEBHOOK_PATH else 401], response[:300]
 
 
@@ -187,12 +191,12 @@ def test_row_36_slow_clients_do_not_block_others(port: int) -> None:
 
 OVERSIZED_HEADERS = {
     "a thousand headers": b"".join(b"X-%d: 1\r\n" % number for number in range(1000)),
-    "a thousand times the same": b"Accept-Language: en\r\n" * 1000,
-    "a long language": b"Accept-Language: " + b"en-" * 21_000 + b"\r\n",
+    "a thousand repeated headers": b"Accept-Language: en\r\n" * 1000,
+    "long Accept-Language": b"Accept-Language: " + b"en-" * 21_000 + b"\r\n",
     "many languages": b"Accept-Language: " + b",".join(b"x%d;q=0.1" % n for n in range(4000)) + b"\r\n",
-    "a long cookie": b"Cookie: " + b"a=b; " * 12_000 + b"\r\n",
-    "a long agent": b"User-Agent: " + b"(" * 60_000 + b"\r\n",
-    "many pieces of a kind": b"Content-Type: multipart/form-data; " + b"a=b; " * 12_000 + b"\r\n",
+    "long cookie": b"Cookie: " + b"a=b; " * 12_000 + b"\r\n",
+    "long User-Agent": b"User-Agent: " + b"(" * 60_000 + b"\r\n",
+    "many Content-Type parameters": b"Content-Type: multipart/form-data; " + b"a=b; " * 12_000 + b"\r\n",
 }
 
 

@@ -125,9 +125,8 @@ def build_tenant(slug: str) -> Tenant:
     _populate(tenant, slug)
     tenant.tokens = {persona: TokenFactory(person=person) for persona, person in people.items()}
     tenant.sessions = {persona: _create_session(person) for persona, person in people.items()}
-    tenant.factors = {
-        persona: _create_mfa_factor(person) for persona, person in people.items()
-    }  # last, or sign-in would need MFA
+    # Factors come last, because the password sign-ins above would otherwise require 2FA.
+    tenant.factors = {persona: _create_mfa_factor(person) for persona, person in people.items()}
     lifecycle.deactivate_person(people["removed"], by=SYSTEM)
     return tenant
 
@@ -269,7 +268,7 @@ def _request_kill_switch_lift(tenant: Tenant) -> ApprovalRequest:
     kill_switch = deployments.freeze(
         tenant.organisation, by=actor, stops="rollbacks", scope="organisation", reason="Hold"
     )
-    return lifting.request_lift(kill_switch, by=actor, reason="It is over")
+    return lifting.request_lift(kill_switch, by=actor, reason="Resolved")
 
 
 def _create_pending_acknowledgement(approval_request: ApprovalRequest, person: Person) -> PendingAcknowledgement:
@@ -398,7 +397,7 @@ def _create_signals(tenant: Tenant, incident: Incident, playbook: Playbook) -> d
     )
     pre_approvals.request_approval(watch, by=tenant.people["requester"], days=7, every_minutes=60)
     IncidentDetection.objects.create(
-        organisation=tenant.organisation, incident=incident, description="Much fails", severity="P1"
+        organisation=tenant.organisation, incident=incident, description="High error rate", severity="P1"
     )
     return {"watch": watch.pk, "alert_rule": AlertRule.objects.create(**scope, severity="P1", labels={"a": "b"}).pk}
 
