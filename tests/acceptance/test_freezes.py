@@ -38,6 +38,7 @@ def test_kill_switch_halts_running_rollback_until_lifted(world: World) -> None:
         freeze = _create_freeze(world, world.people.founder)
     wait_until(lambda: world.flags.effects)
     world.assert_no_progress(rollback["id"])
+    # The write that was in flight completes; the second flag is not touched while frozen.
     assert world.effects() == {"flags": ["new-share-links off"]}
     _lift_freeze(world, freeze)
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
@@ -46,7 +47,7 @@ def test_kill_switch_halts_running_rollback_until_lifted(world: World) -> None:
     assert_consistent(world, final_rollback)
 
 
-def test_cli_kill_switch_allows_votes_but_holds_the_run(portal: PortalInstance, world: World) -> None:
+def test_cli_kill_switch_allows_approvals_but_holds_the_run(portal: PortalInstance, world: World) -> None:
     rollback, founder = world.propose("only-hosting"), world.people.founder
     scope_options = ("--organisation", "acme", "--service", world.slug, "--environment", "production")
     portal.run_command("freeze", "--user", founder.email, "--reason", world.slug, *scope_options)
@@ -89,8 +90,8 @@ def test_freeze_beyond_own_permissions_is_forbidden(people: People) -> None:
     people.success_lead.post("/freezes", body | {"scope": "organisation"}).expect_problem(403)
 
 
-def test_organisation_rule_allows_rollback_without_votes(world: World) -> None:
-    rule = {"name": "At once", "kinds": ["rollback.start"], "procedures": ["no-vote"]}
+def test_organisation_rule_allows_rollback_without_approval(world: World) -> None:
+    rule = {"name": "No approval needed", "kinds": ["rollback.start"], "procedures": ["no-vote"]}
     world.people.admin.post("/rules", rule).expect_status(201)
     rollback = world.propose("no-vote")
     assert rollback["state"] in {"queued", "running", "succeeded"}

@@ -1,7 +1,7 @@
-"""openapi.json is valid and complete, and no junk over the wire is answered with a 500.
+"""openapi.json is valid and complete, and malformed requests never cause a 500.
 
-Each kind of junk goes to some operations, the same in every run. `tests/conventions/test_api_rules.py` asks all of them
-without a server, and `tests/security/test_fuzz.py` throws whatever their description allows.
+Each kind of malformed input goes to a fixed sample of operations. `tests/conventions/test_api_rules.py` covers every
+operation without a server, and `tests/security/test_fuzz.py` generates inputs from the schema.
 """
 
 from __future__ import annotations

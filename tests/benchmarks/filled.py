@@ -151,7 +151,7 @@ class Copier:
     def copy(
         self, table: str, where: str, source: str, overrides: Mapping[str, str], keys: Sequence[str] = ("id",)
     ) -> None:
-        """Copy the rows matching `where` once for each `k` in `source`, generating new values for the `keys` columns."""
+        """Copy the rows matching `where` once for each `k` in `source`, with new values in the `keys` columns."""
         expressions = {
             f'"{name}"': overrides.get(name, f"pg_temp.key(t.{name}::text, k)" if name in keys else f't."{name}"')
             for name in self.columns[table]

@@ -20,18 +20,18 @@ VOTERS = 4
 
 @dataclass
 class Result:
-    """What became of the rollbacks. Nothing in them waits, so every lease beyond the first was a takeover."""
+    """Outcome of the rollbacks. None of them waits, so every lease after the first was a takeover."""
 
     rollbacks: int
     steps: int
     states: dict[str, int]
     takeovers: int
     attempts: int
-    seconds: float  # from the first vote to the last end
+    seconds: float  # from the first approval until the last rollback finished
 
 
 def measure(stack: BenchmarkStack, rollbacks: int, steps: int, action: str, workers: int = 2) -> Result:
-    """Approve so many rollbacks as quickly as four people can, and wait until all have ended."""
+    """Approve `rollbacks` rollbacks from four threads and wait until all have finished."""
     start_workers(stack, workers)
     team = Team.make()
     revision = team.playbook(steps, action)
@@ -51,7 +51,7 @@ def _vote(team: Team, rollback: Any) -> None:
 
 
 def wait_until_finished(team: Team, seconds: float) -> None:
-    """Wait until none of the team's rollbacks is under way."""
+    """Wait until none of the team's rollbacks is queued or running."""
     active_rollbacks = Rollback.objects.filter(organisation=team.organisation, state__in=["queued", "running"])
     wait_until(lambda: not active_rollbacks.exists(), seconds, interval=0.2)
 
@@ -76,7 +76,7 @@ def summarise(team: Team, steps: int, started_at: float) -> Result:
 def format_table(summary: Result) -> str:
     states = ", ".join(f"{count} {state}" for state, count in summary.states.items())
     return (
-        "| rollbacks at once | steps each | ended | leases lost | attempts | seconds |\n|---|---|---|---|---|---|\n"
-        f"| {summary.rollbacks} | {summary.steps} | {states} | {summary.takeovers} | {summary.attempts} | "
-        f"{summary.seconds:.1f} |"
+        "| concurrent rollbacks | steps each | final states | leases lost | attempts | seconds "
+        f"|\n|---|---|---|---|---|---|\n| {summary.rollbacks} | {summary.steps} | {states} | "
+        f"{summary.takeovers} | {summary.attempts} | {summary.seconds:.1f} |"
     )

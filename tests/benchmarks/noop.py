@@ -31,7 +31,7 @@ def _build_action(name: str, title: str) -> Action:
         (Parameter("what", "What"),),
         Risk.SAFE,
         IdempotencyClass.ABSOLUTE,
-        undo="Nothing needs to be undone.",
+        undo="No undo needed.",
         usual_seconds=1,
         gives_up_seconds=60,
     )
@@ -47,24 +47,24 @@ class Noop(Provider):
     actions = (_build_action("nothing", "Do nothing"), _build_action("second", "Do nothing for a second"))
 
     def check(self, access: ConnectionConfig) -> list[Finding]:
-        """Everything is allowed."""
-        return [Finding("ok", "Nothing can be done here, and it may be.")]
+        """Always pass."""
+        return [Finding("ok", "No permissions required.")]
 
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         """Always report the change as not applied."""
-        return Observation(ObservedState.OTHER, "It has not been done.", {"done": False})
+        return Observation(ObservedState.OTHER, "Not applied.", {"done": False})
 
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Ask for the permission, as every provider does, and succeed."""
+        """Request the send permit, as every provider does, and succeed."""
         if not attempt.permit():
-            return Outcome(OutcomeKind.NOT_SENT, "It was not permitted any more.", retryable=True)
+            return Outcome(OutcomeKind.NOT_SENT, "The send permit was denied.", retryable=True)
         if call.action == "second":
             time.sleep(1)  # simulated provider latency
         return Outcome(OutcomeKind.SUCCEEDED, "Done.", status=200)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Always report success."""
-        return Verification(VerificationStatus.SATISFIED, "It is done.")
+        return Verification(VerificationStatus.SATISFIED, "Applied.")
 
 
 def register() -> None:

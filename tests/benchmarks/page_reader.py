@@ -24,7 +24,7 @@ SEARCHES = ("/services/?find=portal", "/people/?find=er", "/figures/?by=service"
 API = "/api/"
 
 
-def answer(slug: str) -> None:
+def serve_measurements(slug: str) -> None:
     """Print the available URLs, then print seconds, queries and bytes for each URL on stdin."""
     logging.disable(logging.WARNING)  # probing endpoints that need parameters logs warnings
     organisation = Organisation.objects.get(slug=slug)
@@ -75,5 +75,5 @@ def measure_request(client: Client, url: str) -> tuple[float, int, int]:
         started_at = time.perf_counter()
         response = client.get(url)
         seconds = time.perf_counter() - started_at
-    assert response.status_code == 200, f"{url} answered {response.status_code}"
+    assert response.status_code == 200, f"{url} returned {response.status_code}"
     return seconds, len(queries), len(response.content)

@@ -1,7 +1,7 @@
-"""`python -m tests.benchmarks.pages FOLDER`: what each page costs in the demo, in a large company, and in ten of them.
+"""Measures each page's cost in the demo, a large company and ten times that: `python -m tests.benchmarks.pages FOLDER`.
 
-The three instances begin as copies of one, so an address means the same thing in each. They run side by side and are
-asked in turn, so that noise hits all alike. They are made once, which takes some minutes, and stay in the folder.
+The three instances start as copies of one, so a URL refers to the same object in each. They run side by side and are
+queried in turn, so noise affects them equally. Creating them takes several minutes; they are then reused from FOLDER.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from rollback_portal.instance.data_dir import ROOT
 from tests.stories.demo import Instance
 
 TEAM = "motion-mavericks"
-COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # how many large companies each holds
+COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # size of each instance, in large companies
 UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--second", f"technical-lead@{TEAM}.example")
 WARMUP_ROUNDS, ROUNDS = 3, 9
 MAX_RATIO = 1.5
@@ -41,8 +41,8 @@ class PageCost:
 def main() -> None:
     """Print the table."""
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.pages", description=__doc__)
-    parser.add_argument("folder", type=Path, help="where the three instances are kept")
-    parser.add_argument("--only", default="", help="a pattern: only the addresses in which it is found")
+    parser.add_argument("folder", type=Path, help="directory for the three instances")
+    parser.add_argument("--only", default="", help="measure only URLs that match this regular expression")
     args = parser.parse_args()
     folder = args.folder.resolve()
     if not (folder / "made").exists():
@@ -55,7 +55,7 @@ def main() -> None:
 
 
 def create_instances(folder: Path) -> None:
-    """Let a demo run one rollback to its end, copy it, and fill the copies."""
+    """Run one rollback in a demo instance, then copy the instance and fill the copies."""
     folder.mkdir(mode=0o711)
     (folder / "demo").mkdir(mode=0o711)
     with run_instance(folder / "demo") as demo:
@@ -71,7 +71,7 @@ def create_instances(folder: Path) -> None:
 
 @contextmanager
 def run_instance(folder: Path) -> Iterator[Instance]:
-    """Start the demo that lies in the folder."""
+    """Start the demo instance in `folder`."""
     instance = Instance("demo", folder)
     try:
         instance.wait_until_ready()
@@ -83,16 +83,16 @@ def run_instance(folder: Path) -> Iterator[Instance]:
 @contextmanager
 def start_reader(instance: Instance) -> Iterator[Reader]:
     """Start a reader within the instance."""
-    command = _build_shell_command(instance, f"from tests.benchmarks import page_reader; page_reader.answer({TEAM!r})")
+    code = f"from tests.benchmarks import page_reader; page_reader.serve_measurements({TEAM!r})"
+    command = _build_shell_command(instance, code)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
         yield reader
 
 
 def measure_url(readers: Sequence[Reader], url: str) -> list[PageCost]:
     """Return the cost of a URL in each instance."""
-    rounds = [[_request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)][
-        WARMUP_ROUNDS:
-    ]
+    all_rounds = [[_request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)]
+    rounds = all_rounds[WARMUP_ROUNDS:]
     return [
         PageCost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
         for readings in zip(*rounds, strict=True)
@@ -105,7 +105,7 @@ def format_table(costs_by_url: Mapping[str, Sequence[PageCost]]) -> str:
         url: [tenfold.milliseconds / baseline.milliseconds for baseline in smaller]
         for url, (*smaller, tenfold) in costs_by_url.items()
     }
-    lines = ["| address | times the demo | times a large company | ms | queries | kB |", "|---|---|---|---|---|---|"]
+    lines = ["| URL | ratio to demo | ratio to large company | ms | queries | kB |", "|---|---|---|---|---|---|"]
     for url in sorted(costs_by_url, key=ratios.__getitem__, reverse=True):
         metrics = zip(*((cost.milliseconds, cost.queries, cost.kilobytes) for cost in costs_by_url[url]), strict=True)
         cells = [f"{ratio:.1f}" for ratio in ratios[url]] + [
@@ -138,7 +138,7 @@ def _request_measurement(reader: Reader, url: str) -> Any:
 def _read_reply(reader: Reader) -> Any:
     assert reader.stdout
     if not (line := reader.stdout.readline()):
-        raise RuntimeError("A reader has ended without an answer; above stands why.")
+        raise RuntimeError("A reader process exited without responding. See its output above.")
     return json.loads(line)
 
 

@@ -44,7 +44,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def recording_server(seconds: float) -> Iterator[RecordingServer]:
-    """Run it for as long as the block lasts."""
+    """Run a RecordingServer for the duration of the block."""
     with RecordingServer(seconds) as server:
         threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
         yield server

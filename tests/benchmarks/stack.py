@@ -24,7 +24,7 @@ from rollback_portal.instance.supervisor import Supervisor
 
 @dataclass
 class BenchmarkStack:
-    """A running pair of servers. `env` is what a process of the product gets; `owner_url` may change tables."""
+    """Running Postgres and Valkey. `env` is for portal processes; `owner_url` connects as the schema owner."""
 
     data_dir: DataDir
     env: dict[str, str]
@@ -37,7 +37,7 @@ class BenchmarkStack:
         return Path((self.data_dir.run / "sockets").read_text())
 
     def pid(self, name: str) -> int:
-        """Return the process id of one of our children, `valkey` or `worker-2`."""
+        """Return the PID of a child process, such as `valkey` or `worker-2`."""
         return int(json.loads((self.data_dir.run / f"{name}.pid").read_text())["pid"])
 
     def list_log_errors(self) -> list[str]:
@@ -52,7 +52,7 @@ class BenchmarkStack:
         self.supervisor.start(child)
 
     def worker(self, number: int) -> ChildSpec:
-        """Return a worker of the product with the benchmarks' provider in it, otherwise as `bin/up` starts it."""
+        """Return the spec of a worker as `bin/up` starts it, with the no-op provider registered."""
         default_worker = children.build_worker(number, self.env)
         command = tuple(
             "tests.benchmarks.worker" if arg == "rollback_portal" else arg for arg in default_worker.command
@@ -71,7 +71,7 @@ def benchmark_stack() -> Iterator[BenchmarkStack]:
     for name in EXCLUDED_VARIABLES:
         os.environ.pop(name, None)
     folder = Path(tempfile.mkdtemp(prefix="rollback-portal-bench-"))
-    folder.chmod(0o711)  # as root, the databases' user passes through
+    folder.chmod(0o711)  # when run as root, the database user needs to traverse it
     paths = DataDir(folder)
     try:
         paths.create()

@@ -1,4 +1,4 @@
-"""Time per step: every contestant in turn, round after round, on the same servers at the same time of day."""
+"""Measures time per step. The contestants take turns on the same servers, so noise affects them equally."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from tests.benchmarks.stack import BenchmarkStack
 NAMES = {
     "engine": "Rollback Portal's engine",
     "dbos": "DBOS",
-    "dbos-never-twice": "DBOS that does nothing twice, three commits a step",
-    "celery": "bare Celery chain (keeps nothing)",
-    "loop": "bare loop, two commits a step",
+    "dbos-never-twice": "DBOS, at most once (three commits per step)",
+    "celery": "bare Celery chain (no persistence)",
+    "loop": "bare loop (two commits per step)",
 }
 
 
 @contextmanager
 def start_contestant(name: str, stack: BenchmarkStack) -> Iterator[subprocess.Popen[str]]:
-    """Start one and wait until it is ready."""
+    """Start a contestant process and wait until it is ready."""
     env = {**stack.env, "BENCH_OWNER_URL": stack.owner_url}
     command = [sys.executable, "-m", "tests.benchmarks.contestants", name]
     process = subprocess.Popen(command, cwd=ROOT, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -41,7 +41,7 @@ def _read_line(process: subprocess.Popen[str], expected: str = "") -> str:
     assert process.stdout
     line = process.stdout.readline().strip()
     if not line or (expected and line != expected):
-        raise RuntimeError(f"{process.args}: {line or 'ended without an answer'}")
+        raise RuntimeError(f"{process.args}: {line or 'exited without output'}")
     return line
 
 
@@ -59,18 +59,18 @@ class StepTimings:
     cpu_seconds: list[float] = field(default_factory=list)
 
 
-def measure(servers: BenchmarkStack, steps: int, rounds: int, warm: int = 2) -> dict[str, StepTimings]:
-    """Let each contestant run once per round. Rounds to get warm do not count."""
+def measure(servers: BenchmarkStack, steps: int, rounds: int, warmup_rounds: int = 2) -> dict[str, StepTimings]:
+    """Run each contestant once per round. Warm-up rounds are not counted."""
     servers.start(_bare_worker(servers))
     timings = {name: StepTimings() for name in NAMES}
     with ExitStack() as stack:
         running = {name: stack.enter_context(start_contestant(name, servers)) for name in NAMES}
-        for round_number in range(warm + rounds):
+        for round_number in range(warmup_rounds + rounds):
             for name, process in running.items():
                 assert process.stdin
                 print(steps, file=process.stdin, flush=True)
                 wall, cpu = (float(seconds) * 1000 / steps for seconds in _read_line(process).split())
-                if round_number >= warm:
+                if round_number >= warmup_rounds:
                     timings[name].wall.append(wall)
                     timings[name].cpu_seconds.append(cpu)
     return timings
@@ -84,7 +84,7 @@ def p95(samples: list[float]) -> float:
 def format_table(timings: dict[str, StepTimings]) -> str:
     """Format the comparison. Celery's CPU time is omitted because the work happens in its worker."""
     lines = [
-        "| milliseconds per step | median | p95 | times DBOS | of it own work | times DBOS |",
+        "| milliseconds per step | median | p95 | ratio to DBOS | CPU time | ratio to DBOS |",
         "|---|---|---|---|---|---|",
     ]
     for name, title in NAMES.items():

@@ -29,7 +29,7 @@ SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-record"
 
 
 def append_events(organisation: Any, count: int) -> None:
-    """Append events, as large as those of a run, until the organisation has `count`."""
+    """Append events of a realistic size until the organisation has `count`."""
     missing = count - Event.objects.filter(organisation=organisation).count()
     now = timezone.now()
     for start in range(0, missing, 500):
@@ -39,8 +39,8 @@ def append_events(organisation: Any, count: int) -> None:
                     organisation_id=organisation.pk,
                     kind="rollback.attempt_ended",
                     actor_name="Rollback Portal",
-                    text=f"Step {number}: Vercel took the deployment back and answered in 412 ms.",
-                    details={"position": number, "provider": "vercel", "message": "Taken back", "number": 1},
+                    text=f"Step {number}: Vercel rolled back the deployment and responded in 412 ms.",
+                    details={"position": number, "provider": "vercel", "message": "Rolled back", "number": 1},
                     subject_kind="rollback",
                     subject_id=str(organisation.pk),
                     occurred_at=now,
@@ -50,7 +50,7 @@ def append_events(organisation: Any, count: int) -> None:
 
 
 def count_calls(work: Callable[[], Any]) -> int:
-    """Return how many functions are called and left by a piece of work."""
+    """Return the number of function call and return events that `work` produces."""
     steps = 0
 
     def count(*_: Any) -> None:

@@ -17,13 +17,13 @@ from tests.benchmarks import hundred, noop
 from tests.benchmarks.cost import QueryProfiler
 from tests.benchmarks.world import Team
 
-COMMITS_PER_STEP = 3  # the intent, the outcome, the proof
+COMMITS_PER_STEP = 3  # intent, outcome and verification
 STATEMENTS_PER_STEP = 12
 
 
 @pytest.fixture
 def team(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Iterator[Team]:
-    """A team whose hosting does nothing."""
+    """A team whose hosting connection uses the no-op provider."""
     with monkeypatch.context() as patch:
         patch.setitem(registry.BUILT_IN_PROVIDERS, noop.Noop.slug, noop.__name__)
         _clear_provider_caches()
@@ -49,9 +49,10 @@ def _profile_rollback(team: Team, steps: int) -> QueryProfiler:
 
 def test_commits_and_statements_per_step_are_constant(team: Team) -> None:
     _profile_rollback(team, 1)  # warm per-process caches
-    short, long = _profile_rollback(team, 4), _profile_rollback(team, 16)
-    commits = (long.commits.total() - short.commits.total()) / 12
-    statements = (long.statements.total() - short.statements.total()) / 12
+    short, long = _profile_rollback(team, steps=4), _profile_rollback(team, steps=16)
+    extra_steps = 16 - 4  # taking the difference cancels the fixed cost of a run
+    commits = (long.commits.total() - short.commits.total()) / extra_steps
+    statements = (long.statements.total() - short.statements.total()) / extra_steps
     assert commits == COMMITS_PER_STEP
     assert statements == STATEMENTS_PER_STEP
 

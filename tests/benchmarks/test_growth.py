@@ -64,7 +64,7 @@ def append_events(incident: Any, count: int) -> None:
 
 
 def measure(work: Callable[[], Any]) -> tuple[float, int]:
-    """Return the median milliseconds of a reading and its number of queries."""
+    """Return the median duration of `work` in milliseconds, and its query count."""
     with CaptureQueriesContext(connection) as queries:
         work()
     times = []
@@ -81,7 +81,7 @@ def test_timeline_page_uses_one_query_at_any_size(incident: Any) -> None:
         "page from the middle": lambda: list(
             streams.get_visible_events(incident.pk, streams.INTERNAL).after(middle)[:50]
         ),
-        "what is new": lambda: list(streams.get_visible_events(incident.pk, streams.INTERNAL).after(latest_seq)[:50]),
+        "new events": lambda: list(streams.get_visible_events(incident.pk, streams.INTERNAL).after(latest_seq)[:50]),
     }
     timings: dict[str, list[float]] = {name: [] for name in scenarios}
     for size in (SMALL, LARGE):
@@ -98,4 +98,4 @@ def test_timeline_page_uses_one_query_at_any_size(incident: Any) -> None:
     checked, fault = verify_chain(incident.organisation_id)
     assert fault is None
     assert checked >= LARGE
-    print(f"\nrecord verified: {checked / (time.perf_counter() - started_at):.0f} entries a second")
+    print(f"\naudit log verified: {checked / (time.perf_counter() - started_at):.0f} entries per second")

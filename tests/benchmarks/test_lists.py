@@ -52,6 +52,7 @@ def populate(host: Connection, count: int) -> None:
     """Grow the connection's organisation to `count` of each listed object."""
     organisation = host.organisation
     admin, now = Person.objects.get(organisation=organisation, name="Ada"), timezone.now()
+    # Start at 10 so that all generated names have the same length.
     for number in range(Playbook.objects.filter(organisation=organisation).count() + 10, count + 10):
         PersonFactory(organisation=organisation, name=f"Person {number}", roles=["stakeholder"])
         environment = EnvironmentFactory(service=ServiceFactory(organisation=organisation, slug=f"service-{number}"))
@@ -133,6 +134,7 @@ def test_page_cost_does_not_grow_with_data(db: None, unreachable_url: str, monke
     small = all_costs()
     populate(host, MANY)
     large = all_costs()
+    # Query counts must be identical. Response sizes may grow by 5% plus 200 bytes.
     assert {name: queries for name, (queries, _) in large.items()} == {
         name: queries for name, (queries, _) in small.items()
     }

@@ -1,4 +1,4 @@
-"""Rollbacks to measure: a team, a playbook of so many steps that do nothing, and for each run its own environment."""
+"""Builds rollbacks for benchmarks: a team, a playbook of no-op steps, and one environment per run."""
 
 from __future__ import annotations
 
@@ -38,20 +38,20 @@ class Team:
 
     @classmethod
     def make(cls) -> Team:
-        """Make a team whose hosting does nothing."""
+        """Create a team whose hosting connection uses the no-op provider."""
         organisation = OrganisationFactory()
         rae = PersonFactory(organisation=organisation, name="Rae", roles=["incident-commander"])
         ava = PersonFactory(organisation=organisation, name="Ava", roles=["founder"])
         return cls(organisation, rae, ava, ConnectionFactory(organisation=organisation, provider="noop"))
 
     def playbook(self, steps: int, action: str = "nothing") -> Revision:
-        """Publish a playbook of so many steps."""
+        """Publish a playbook with `steps` no-op steps."""
         line = "  - {{name: Step {n}, use: hosting.{action}, with: {{what: thing {n}}}}}"
         lines = "\n".join(line.format(n=n, action=action) for n in range(1, steps + 1))
         return self.publish(f"{action}-{steps}", lines)
 
     def publish(self, slug: str, steps: str) -> Revision:
-        """Publish a playbook of the steps that are given as lines of YAML."""
+        """Publish a playbook whose steps are given as YAML lines."""
         text = PLAYBOOK.format(slug=slug, steps=steps)
         draft = playbooks.create_draft(self.organisation, by=SYSTEM, content=text)
         playbooks.publish(draft, by=SYSTEM, comment="For a benchmark")
@@ -78,7 +78,7 @@ class Team:
         return proposals.propose(proposal_input, draft)
 
     def approve(self, rollback: Rollback) -> None:
-        """Give the one vote that is needed."""
+        """Give the one required approval."""
         approval_request = rollback.approval_request
         lifecycle.vote(
             rollback,

@@ -29,11 +29,11 @@ def main() -> None:
     from rollback_portal import dependency_audit
 
     for finding in dependency_audit.audit_packages().findings:
-        print(f"{finding.level}: {finding.text.partition(' Nothing is known about')[0]}")
+        print(f"{finding.level}: {finding.text.partition(' Skipped packages:')[0]}")
     outdated = json.loads(_run_module("pip", "--disable-pip-version-check", "list", "--outdated", "--format=json"))
     groups = tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]
     lines = [*list_outdated_packages(outdated, chain.from_iterable(groups.values())), *list_outdated_binaries()]
-    print("\n".join(lines) or "Everything else has its newest version.")
+    print("\n".join(lines) or "All other dependencies are up to date.")
 
 
 def list_outdated_packages(outdated: Iterable[Mapping[str, str]], requirements: Iterable[str]) -> Iterator[str]:

@@ -19,14 +19,14 @@ class RootElementParser(HTMLParser):
         self.close()
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        """Note an element at the top, and every form."""
+        """Record a top-level element and count forms."""
         self.handle_startendtag(tag, attrs)
         self.forms += tag == "form"
         if tag not in VOID_ELEMENTS:
             self.depth += 1
 
     def handle_startendtag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        """Note an element at the top."""
+        """Record the ID of a top-level element."""
         if self.depth == 0:
             self.roots.append(dict(attrs).get("id"))
 

@@ -22,7 +22,7 @@ def get_relative_path(path: Path) -> str:
 
 @cache
 def list_module_paths() -> tuple[str, ...]:
-    """Return the name of every module of the product, migrations left out."""
+    """Return the path of every product module, excluding migrations."""
     paths = sorted([*(ROOT / "apps").rglob("*.py"), *(ROOT / "rollback_portal").rglob("*.py")])
     return tuple(get_relative_path(path) for path in paths if "migrations" not in path.parts)
 
@@ -43,7 +43,7 @@ def parse_modules() -> dict[str, ast.Module]:
 
 @cache
 def list_nodes(tree: ast.Module) -> tuple[ast.AST, ...]:
-    """Return every node of a module: many tests look through all of them."""
+    """Return every node of a module. Cached because many tests walk the same trees."""
     return tuple(ast.walk(tree))
 
 
@@ -63,7 +63,7 @@ def format_locations(name: str, nodes: Iterator[ast.AST]) -> list[str]:
 
 
 def iter_text_files() -> Iterator[tuple[str, str]]:
-    """Yield (name, text) of every text file of the project that we wrote ourselves."""
+    """Yield (name, text) for every text file in the project, excluding vendored and generated files."""
     for path in sorted(ROOT.rglob("*")):
         parts = path.relative_to(ROOT).parts
         if EXCLUDED_DIRS & set(parts) or parts[0].startswith(".data") or "_cache" in parts[0] or not path.is_file():

@@ -1,4 +1,4 @@
-"""The tables of docs/ that are written from the code. `python -m tests.conventions.tables` puts them into place."""
+"""Generates tables in docs/ from the code. Run `python -m tests.conventions.tables` to update them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ TABLE_MARKERS = {"events.md": "events", "api.md": "operations"}
 
 
 def build_events_table() -> str:
-    """Return the table of every kind of event, in the order of its name."""
+    """Return the table of event kinds, sorted by name."""
     for path in sorted((ROOT / "apps").glob("*/events.py")):
         import_module(f"apps.{path.parent.name}.events")
     from apps.timeline.event_kinds import EVENT_KINDS
@@ -47,7 +47,7 @@ def extract_table(text: str, mark: str) -> str:
 
 
 def write_tables() -> None:
-    """Put every table into its document."""
+    """Write each table into its document."""
     for name, mark in TABLE_MARKERS.items():
         path = DOCS / name
         text = path.read_text()

@@ -40,7 +40,7 @@ class CurlCommand:
 
 
 def list_commands() -> list[str]:
-    """Return every command of the document that begins with curl or fills a variable by one."""
+    """Return every curl command in the document, including those assigned to a variable."""
     joined = "\n".join(BLOCKS).replace("\\\n", " ")
     return [line for line in joined.splitlines() if "curl" in line]
 
@@ -66,7 +66,7 @@ def parse_command(command: str, values: dict[str, str]) -> CurlCommand:
         elif token == "|":
             break
         elif not token.startswith("-"):
-            assert not call.url, f"two addresses in: {command}"
+            assert not call.url, f"two URLs in: {command}"
             call.url = token
     return call
 
@@ -120,9 +120,13 @@ def test_every_command_of_the_document_works(scenario: Any) -> None:
     assert len(executed) > 10
 
 
-def _create_tokens(stage: Any) -> dict[str, str]:
-    partner = PersonFactory(organisation=stage.rae.organisation, name="Pia", roles=["reliability-partner"])
-    people = {"COMMANDER": (stage.rae, "write"), "FOUNDER": (stage.ava, "approve"), "LEAD": (stage.cleo, "approve")}
+def _create_tokens(scenario: Any) -> dict[str, str]:
+    partner = PersonFactory(organisation=scenario.rae.organisation, name="Pia", roles=["reliability-partner"])
+    people = {
+        "COMMANDER": (scenario.rae, "write"),
+        "FOUNDER": (scenario.ava, "approve"),
+        "LEAD": (scenario.cleo, "approve"),
+    }
     people["PARTNER"] = (partner, "write")
     return {
         name: TokenFactory(person=person, scopes=[scope]).header["Authorization"].removeprefix("Bearer ")

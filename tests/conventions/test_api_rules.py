@@ -55,10 +55,8 @@ def check_error_response(response: Any, *allowed: int) -> Iterator[str]:
 
 
 def test_malformed_id_is_rejected_as_not_found(ada: Person) -> None:
-    client, malformed_ids = (
-        make_api_client(ada),
-        itertools.cycle(MALFORMED_IDS),
-    )  # one shared ID parser, so rotate the inputs
+    client = make_api_client(ada)
+    malformed_ids = itertools.cycle(MALFORMED_IDS)  # all operations share one ID parser, so rotate the inputs
     violations = [
         (method, path, value, problem)
         for method, path, _ in OPERATIONS

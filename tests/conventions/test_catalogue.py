@@ -15,10 +15,10 @@ WITHOUT_ORGANISATION = {
     "accounts_user": "an account may be in several organisations",
     "accounts_user_groups": "Django's groups, which we do not use",
     "accounts_user_user_permissions": "Django's permissions, which we do not use",
-    "accounts_setuplink": "made before there is an organisation",
-    "accounts_failedsignin": "kept for addresses that belong to nobody as well",
-    "rollbacks_worker": "a worker works for everybody",
-    "rollbacks_ground": "one database holds everybody",
+    "accounts_setuplink": "created before any organisation exists",
+    "accounts_failedsignin": "also recorded for unknown email addresses",
+    "rollbacks_worker": "workers serve all organisations",
+    "rollbacks_ground": "one database holds all organisations",
     "rollbacks_knownkeys": "one database is used with one set of keys",
 }
 # Their primary key is the organisation.
@@ -67,7 +67,7 @@ def test_every_table_requires_organisation_id(db: None) -> None:
         name for name, tenant_scoped in project_tables.items() if not tenant_scoped and name not in WITHOUT_ORGANISATION
     ] == []
     assert sorted(name for name in WITHOUT_ORGANISATION if project_tables.get(name, True)) == [], (
-        "Take it off the list."
+        "remove these tables from WITHOUT_ORGANISATION"
     )
 
 

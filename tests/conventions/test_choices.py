@@ -121,5 +121,5 @@ class Example(rest_api.Body):
 
 def test_invalid_choice_error_lists_valid_choices() -> None:
     assert Example(kind=" Production ").kind == "production"
-    with pytest.raises(ValidationError, match="Give production or staging"):
+    with pytest.raises(ValidationError, match="Must be production or staging"):
         Example(kind="prod")

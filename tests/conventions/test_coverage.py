@@ -1,6 +1,6 @@
-"""coverage.tsv says where the product does what the five sample runbooks ask for; every place in it is there.
+"""coverage.tsv maps each requirement of the five sample runbooks to the location that implements it.
 
-A demand may have several rows. Where the place is a shipped playbook, `words` stand in its file.
+A requirement may have several rows. If the location is a built-in playbook, `words` must appear in its file.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def test_every_listed_location_exists(location: str) -> None:
         try:
             resolve(location)
         except Resolver404:
-            pytest.fail(f"There is no page {location}.")
+            pytest.fail(f"No route matches {location}.")
     elif "/" in location and not location.startswith("bin/"):
         assert (ROOT / location).exists()
     else:

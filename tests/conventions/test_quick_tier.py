@@ -48,7 +48,7 @@ def run_pytest(project: Path, *arguments: str) -> subprocess.CompletedProcess[st
     return subprocess.run(command, cwd=project, env=env, capture_output=True, text=True)
 
 
-def executed(project: Path) -> list[str]:
+def read_executed_tests(project: Path) -> list[str]:
     return (project / "executed.txt").read_text().split()
 
 
@@ -70,7 +70,7 @@ def test_changed_apps_run_first_then_the_fastest_files_and_no_system_test(projec
     write(project, "apps/drills/models.py")
     result = run_pytest(project, "--quick")
     assert result.returncode == 0, result.stdout
-    assert executed(project) == ["test_drills", "test_short", "test_long"]
+    assert read_executed_tests(project) == ["test_drills", "test_short", "test_long"]
     assert " 3 passed, 3 deselected " in result.stdout
 
 
@@ -84,17 +84,18 @@ def test_no_test_starts_after_the_deadline_and_the_rest_is_listed(project: Path,
         assert expected in result.stdout
 
 
-def test_a_run_without_any_test_does_not_succeed(project: Path) -> None:
+def test_run_without_tests_does_not_succeed(project: Path) -> None:
     assert run_pytest(project, "--quick", "--budget=0").returncode == pytest.ExitCode.NO_TESTS_COLLECTED
 
 
-def test_a_failure_fails_the_run_without_git_or_recorded_durations(tmp_path: Path) -> None:
+def test_failure_is_reported_without_git_or_recorded_durations(tmp_path: Path) -> None:
     write(tmp_path, "tests/drills/test_drills.py", "def test_broken():\n    assert False\n")
     assert run_pytest(tmp_path, "--quick").returncode == pytest.ExitCode.TESTS_FAILED
 
 
-def test_a_full_run_runs_everything_and_can_record_durations(project: Path) -> None:
+def test_full_run_runs_everything_and_records_durations(project: Path) -> None:
     write(project, quick.DURATIONS_FILE, json.dumps({"tests/test_deleted.py": 1}))
+    # Four files with two tests each. Durations are not recorded for the last file, a system test.
     assert " 8 passed " in run_pytest(project, "--record-durations").stdout
     assert set(quick.load_durations(project)) == {f"tests/{name}.py" for name in TEST_FILES[:3]}
 
@@ -110,13 +111,10 @@ def test_changes_include_the_commits_of_a_branch_and_uncommitted_files(project: 
     assert quick.find_changed_paths(project) == ["apps/drills/models.py", "docs/new page.md", "pytest.ini"]
 
 
-def test_the_tests_of_a_changed_provider_precede_those_of_the_others() -> None:
+def test_changed_provider_tests_run_before_other_providers() -> None:
     files = ("providers/test_vercel_builds", "providers/test_neon", "drills/test_drills")
-    assert [quick.priority(f"tests/{name}.py", ["apps/providers/adapters/vercel/provider.py"]) for name in files] == [
-        0,
-        1,
-        2,
-    ]
+    changed_paths = ["apps/providers/adapters/vercel/provider.py"]
+    assert [quick.priority(f"tests/{name}.py", changed_paths) for name in files] == [0, 1, 2]
 
 
 def test_every_configured_path_exists() -> None:

@@ -23,15 +23,15 @@ STATE_TRANSITION_MODULES = {
 }
 # Modules whose raw HTML contains no untrusted input.
 RAW_HTML_MODULES = {
-    "rollback_portal/templatetags/bars.py": "an attribute without a value in it",
-    "rollback_portal/templatetags/charts.py": "a fixed sentence, and pieces that were escaped one by one",
+    "rollback_portal/templatetags/bars.py": "a constant attribute",
+    "rollback_portal/templatetags/charts.py": "constant text and individually escaped pieces",
 }
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {
     "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
-    "rollback_portal/celery.py": "models can be imported only after the set-up",
+    "rollback_portal/celery.py": "models can be imported only after django.setup()",
     "rollback_portal/command.py": "lazy imports keep command start-up fast",
-    "rollback_portal/request_handling.py": "models can be imported only after the set-up",
+    "rollback_portal/request_handling.py": "models can be imported only after django.setup()",
     "rollback_portal/management/commands/prepare.py": "the demo is loaded only on request",
 }
 

@@ -12,10 +12,10 @@ from tests.conventions.sources import ROOT
 TEMPLATES = sorted((ROOT / "templates").rglob("*.html"))
 TEMPLATE_NAMES = [path.relative_to(ROOT / "templates").as_posix() for path in TEMPLATES]
 INLINE_CODE_PATTERNS = {
-    "a script": re.compile(r"<script(?![^>]*\bsrc=)", re.IGNORECASE),
-    "a style": re.compile(r"<style\b|\sstyle\s*=", re.IGNORECASE),
-    "a handler": re.compile(r"<[^>]*\son[a-z]+\s*=", re.IGNORECASE),
-    "a script address": re.compile(r"javascript:", re.IGNORECASE),
+    "inline script": re.compile(r"<script(?![^>]*\bsrc=)", re.IGNORECASE),
+    "inline style": re.compile(r"<style\b|\sstyle\s*=", re.IGNORECASE),
+    "inline event handler": re.compile(r"<[^>]*\son[a-z]+\s*=", re.IGNORECASE),
+    "javascript: URL": re.compile(r"javascript:", re.IGNORECASE),
 }
 UNESCAPED_RE = re.compile(r"\|\s*safe(?:seq)?\b|\{%\s*autoescape\s+off")
 PARTIAL_RE = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">\s*\{%\s*include "([^"]+)"')

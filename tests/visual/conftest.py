@@ -63,7 +63,7 @@ class LiveSite:
         self.journal.touch()
         self.environment = {
             **os.environ,
-            "LIVE_SITE_BEGAN": str(time.time() - 60),
+            "LIVE_SITE_STARTED_AT": str(time.time() - 60),
             "LIVE_SITE_JOURNAL": str(self.journal),
         }
         self.start()

@@ -1,6 +1,6 @@
 """A minimal ASGI site with one live page that implements the protocol of static/js/live-stream.js.
 
-Events follow the wall clock (one every 200 ms since LIVE_SITE_BEGAN), so the sequence continues across restarts.
+Events follow the wall clock (one every 200 ms since LIVE_SITE_STARTED_AT), so the sequence continues across restarts.
 """
 
 from __future__ import annotations
@@ -27,21 +27,21 @@ from django.utils.safestring import mark_safe  # noqa: E402
 from rollback_portal import static_files  # noqa: E402
 from rollback_portal.bundles import BUNDLES  # noqa: E402
 
-STARTED_AT = float(os.environ.get("LIVE_SITE_BEGAN", "0"))
+STARTED_AT = float(os.environ.get("LIVE_SITE_STARTED_AT", "0"))
 REQUEST_LOG = Path(os.environ.get("LIVE_SITE_JOURNAL", os.devnull))
 EVENT_INTERVAL_SECONDS = 0.2
 PAGE_TEMPLATE = """{% extends "base.html" %}{% block title %}Live{% endblock %}{% block content %}
 <div data-stream="/stream/" data-cursor="{{ seq }}"{% if poll %} data-poll="/progress/"{% endif %}></div>
 <div class="card">{{ progress }}</div>
-<form method="post" action="/deed/" data-needs-live>
+<form method="post" action="/submit/" data-needs-live>
 <label for="why">Reason</label><input id="why" name="why"><button>Pause after this step</button></form>
-<form method="post" action="/deed/"><button name="which" value="one">Send it</button></form>
+<form method="post" action="/submit/"><button name="which" value="one">Submit form</button></form>
 <p hx-get="/reading/" hx-trigger="every 300ms" hx-swap="none"></p>
-<button hx-get="/reading/" hx-swap="none">Look now</button><button hx-post="/deed/" hx-swap="none">Tick it</button>
+<button hx-get="/reading/" hx-swap="none">Refresh</button><button hx-post="/submit/" hx-swap="none">Save</button>
 <ol id="lines"></ol>
 {% endblock %}"""
 PROGRESS_TEMPLATE = """<section id="progress" data-rollback-state="running"><h2>Progress</h2>
-<p id="said">Event {{ seq }}</p>{% mark "running" %}
+<p id="event-number">Event {{ seq }}</p>{% mark "running" %}
 {% at now "seconds" %}<details><summary>More</summary><p>What happened at {{ seq }}</p></details>
 <details class="card fold-on-phone" data-open="always"><summary><h2>Why now</h2></summary><p>It is down</p></details>
 <details class="card fold-on-phone"><summary><h2>What is lost</h2></summary><p>Nothing</p></details></section>"""
@@ -85,8 +85,8 @@ async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:
     elif path == "/progress/":
         log_request(polled=True)
         await send_response(send, 200, render_frame(get_latest_seq(), get_latest_seq()))
-    elif path == "/deed/":
-        log_request(deed=True)
+    elif path == "/submit/":
+        log_request(submitted=True)
         await send_response(send, 200, "<p>done</p>")
     elif path == "/break/":
         globals()["stream_status"] = int(query["status"][0])

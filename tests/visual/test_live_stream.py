@@ -26,18 +26,18 @@ def expect_live_status(page: Page, state: str) -> None:
 
 
 def get_event_number(page: Page) -> int:
-    return int(page.locator("#said").inner_text().split()[-1])
+    return int(page.locator("#event-number").inner_text().split()[-1])
 
 
 def wait_for_event_after(page: Page, from_number: int) -> None:
     page.wait_for_function(
-        "from => Number(document.querySelector('#said').textContent.split(' ').pop()) > from", arg=from_number
+        "from => Number(document.querySelector('#event-number').textContent.split(' ').pop()) > from", arg=from_number
     )
 
 
 def assert_contiguous_lines(page: Page) -> list[int]:
     numbers = page.eval_on_selector_all("#lines li", "lines => lines.map(line => Number(line.id.slice(5)))")
-    assert numbers == list(range(numbers[0], numbers[-1] + 1)), "a line is missing, doubled or out of order"
+    assert numbers == list(range(numbers[0], numbers[-1] + 1)), "a line is missing, duplicated or out of order"
     return numbers
 
 
@@ -58,9 +58,12 @@ def advance_clock_until(page: Page, condition_js: str) -> None:
 def test_frame_update_preserves_nodes_focus_and_input(page: Page, site: LiveSite) -> None:
     page.goto(f"{site.url}/?zone=Asia/Kolkata")
     expect_live_status(page, "live")
-    expect(page.locator(".live")).to_have_text(re.compile(r"^\s*Live \d+ s ago"))
+    expect(page.locator(".live")).to_have_text(re.compile(r"^\s*Live \d+s ago"))
     assert page.title().startswith("▶")
-    page.evaluate("document.querySelector('#progress').mine = document.querySelector('#said').mine = 'the same node'")
+    # Tag two DOM nodes, then type while frames arrive. The tags survive only if the nodes are not replaced.
+    page.evaluate(
+        "document.querySelector('#progress').marker = document.querySelector('#event-number').marker = 'the same node'"
+    )
     page.get_by_text("More", exact=True).click()
     for word in ("Agencies ", "cannot ", "open ", "links"):
         page.get_by_label("Reason").press_sequentially(word)
@@ -68,13 +71,14 @@ def test_frame_update_preserves_nodes_focus_and_input(page: Page, site: LiveSite
     expect(page.get_by_label("Reason")).to_have_value("Agencies cannot open links")
     expect(page.get_by_label("Reason")).to_be_focused()
     assert (
-        page.evaluate("[document.querySelector('#progress').mine, document.querySelector('#said').mine]")
+        page.evaluate("[document.querySelector('#progress').marker, document.querySelector('#event-number').marker]")
         == ["the same node"] * 2
     )
     expect(page.get_by_text("What happened at")).to_be_visible()
     expect(page.locator("#progress .fold-on-phone[open]")).to_have_count(2)
+    # Times are shown in the viewer's time zone: Asia/Kolkata is UTC+5:30.
     displayed, iso_timestamp = page.eval_on_selector(
-        "#progress relative-time", "one => [one.textContent, one.getAttribute('datetime')]"
+        "#progress relative-time", "element => [element.textContent, element.getAttribute('datetime')]"
     )
     assert displayed.endswith(f"{datetime.fromisoformat(iso_timestamp) + timedelta(hours=5, minutes=30):%H:%M:%S}")
     assert_contiguous_lines(page)
@@ -86,6 +90,7 @@ def test_phone_keeps_collapsed_cards_and_background_tab_catches_up(page: Page, s
     expect_live_status(page, "live")
     wait_for_event_after(page, get_event_number(page) + 2)
     expect(page.locator("#progress .fold-on-phone[open]")).to_have_count(1)
+    # A hidden tab disconnects, then catches up when it becomes visible again.
     page.evaluate(SET_HIDDEN_JS, True)
     page.wait_for_function("() => !portal.stream.connection.reader")
     before = get_event_number(page)
@@ -105,15 +110,17 @@ def test_hung_server_marks_page_stale_within_ten_seconds_then_recovers(page: Pag
     expect(button).to_be_enabled()
     button.focus()
     pause_clock(page)
+    # Suspend the server: the page goes from reconnecting to stale and disables its actions.
     site.freeze()
     advance_clock_until(page, "document.querySelector('.live').dataset.live === 'reconnecting'")
-    expect(page.locator(".live")).to_have_text(re.compile(r"Reconnecting, last heard \d+ s ago"))
+    expect(page.locator(".live")).to_have_text(re.compile(r"Reconnecting, last update \d+s ago"))
     page.clock.run_for(3_000)
     expect_live_status(page, "stale")
     expect(button).to_be_disabled()
     expect(page.get_by_role("alert").filter(has_text="Connection lost at")).to_be_visible()
     expect(page.locator(".live")).to_have_text(re.compile(r"Stale since \d\d:\d\d:\d\d, not live"))
     before = get_event_number(page)
+    # Resume the server: the page recovers without losing focus or lines.
     site.thaw()
     advance_clock_until(page, "document.querySelector('.live').dataset.live === 'live'")
     page.clock.resume()
@@ -167,4 +174,4 @@ def test_403_stops_stream_permanently_and_blocks_submission(page: Page, site: Li
     expect(page.get_by_role("button", name="Pause after this step")).to_be_disabled()
     page.get_by_label("Reason").press("Enter")
     page.evaluate("fetch('/reading/')")  # flushes earlier request events
-    assert [url for url in requested_urls if "/stream/" in url or "/deed/" in url] == []
+    assert [url for url in requested_urls if "/stream/" in url or "/submit/" in url] == []

@@ -113,15 +113,12 @@ def test_page_has_no_axe_or_csp_violations_or_horizontal_overflow(browser: Brows
     for viewport in (WIDE, {"width": 800, "height": 1000}, {"width": 320, "height": 640}, PHONE):
         page.set_viewport_size(viewport)
         scroll_widths[viewport["width"]] = page.evaluate("document.documentElement.scrollWidth")
-    axe_violations += find_axe_violations(
-        page, AXE_ALL_RULES if name == "run" else AXE_SIZE_RULES
-    )  # the story tests cover approval on a phone
+    phone_rules = AXE_ALL_RULES if name == "run" else AXE_SIZE_RULES  # the story tests cover approval on a phone
+    axe_violations += find_axe_violations(page, phone_rules)
     page.context.close()
     assert axe_violations == []
     assert console_errors == []
-    assert {width: width for width in scroll_widths} == {
-        width: max(width, scroll_width) for width, scroll_width in scroll_widths.items()
-    }
+    assert {width: scroll_width for width, scroll_width in scroll_widths.items() if scroll_width > width} == {}
 
 
 def test_approval_summary_fits_above_the_fold_on_phone(open_gallery_page: OpenPage) -> None:
@@ -130,19 +127,18 @@ def test_approval_summary_fits_above_the_fold_on_phone(open_gallery_page: OpenPa
     last_cell = page.locator(".cells > li").last.bounding_box()
     reject, approve = (page.locator(".actionbar .button").nth(number).bounding_box() for number in (0, 1))
     assert None not in (bar, last_cell, reject, approve)
-    assert last_cell["y"] + last_cell["height"] <= bar["y"], (
-        "from, to, reach, loss and database must stand above the bar"
-    )
+    assert last_cell["y"] + last_cell["height"] <= bar["y"], "all summary cells must be above the action bar"
+    # Minimum touch target height and gap, in pixels.
     assert min(reject["height"], approve["height"]) >= 48
     assert approve["x"] - (reject["x"] + reject["width"]) >= 16
 
 
-def test_approve_on_a_phone_opens_a_sheet_with_the_losses_and_one_confirmation(open_gallery_page: OpenPage) -> None:
+def test_approve_on_phone_opens_sheet_with_data_loss_and_confirmation(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page("approval", viewport=PHONE, java_script_enabled=False)
     expect(page.get_by_label("Type the service name")).to_be_hidden()
     page.locator(".actionbar").get_by_role("link", name="Approve").click()
     for element in (
-        page.get_by_text("38 share links made since 13:58:20 stop opening."),
+        page.get_by_text("38 share links created since 13:58:20 will stop working."),
         page.get_by_label("Type the service name"),
         page.get_by_role("button", name="Approve: roll back portal"),
     ):
@@ -155,19 +151,19 @@ def test_run_page_works_without_javascript(open_gallery_page: OpenPage) -> None:
     expect(page.locator(".live")).to_be_hidden()
     page.get_by_role("button", name="Cancel rollback…").click()
     expect(page.get_by_role("dialog", name="Cancel the rollback?")).to_be_visible()
-    expect(page.get_by_role("button", name="Keep it running")).to_be_focused()
+    expect(page.get_by_role("button", name="Keep running")).to_be_focused()
 
 
 def test_collapsible_cards_are_open_on_desktop_without_javascript(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page("approval", java_script_enabled=False)
-    expect(page.get_by_text("212 notices already sent stay sent")).to_be_visible()
+    expect(page.get_by_text("212 sent notifications cannot be recalled")).to_be_visible()
 
 
 def test_dialog_focuses_safe_button_and_restores_focus(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page("run")
     opener = page.get_by_role("button", name="Cancel rollback…")
     opener.click()
-    expect(page.get_by_role("button", name="Keep it running")).to_be_focused()
+    expect(page.get_by_role("button", name="Keep running")).to_be_focused()
     page.keyboard.press("Escape")
     expect(opener).to_be_focused()
 
@@ -177,12 +173,13 @@ def test_shortcuts_open_help_and_focus_approve_without_submitting(open_gallery_p
     page.keyboard.press("a")
     expect(page.locator("[data-approve]")).to_be_focused()
     page.keyboard.press("?")
-    expect(page.get_by_role("dialog", name="Keyboard")).to_be_visible()
+    expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
     page.keyboard.press("Escape")
-    expect(page.get_by_role("dialog", name="Keyboard")).to_be_hidden()
+    expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_hidden()
     page.keyboard.press("g")
     page.keyboard.press("s")
     expect(page).to_have_url(re.compile("#services$"))
+    # Shortcuts are ignored while typing in a field.
     page.get_by_label("Type the service name").press("a")
     assert page.get_by_label("Type the service name").input_value() == "a"
 
@@ -235,11 +232,12 @@ def test_countdown_switches_to_second_deadline_after_first(open_gallery_page: Op
           bar.setAttribute("until", at(-1));
         }"""
     )
+    # 3300 seconds (55 minutes) remain, and the bar is half full.
     expect(page.locator(".approval count-down")).to_have_text(re.compile(r"^5[45]:\d\d$"))
     expect(page.locator(".approval time-bar .fill")).to_have_attribute("width", re.compile(r"^(49|50)\."))
 
 
-def test_strip_countdown_hides_after_recovery_deadline(open_gallery_page: OpenPage) -> None:
+def test_strip_countdown_hides_after_rto(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page("run")
     time_left = page.locator(".strip-left")
     expect(time_left).to_be_visible()
@@ -255,27 +253,29 @@ def test_print_view_is_light_and_hides_buttons(open_gallery_page: OpenPage) -> N
     assert page.locator("main button:visible").count() == 0
 
 
-def test_vote_form_input_survives_rerender_unless_plan_changes(open_gallery_page: OpenPage) -> None:
+def test_approval_form_input_survives_rerender_unless_plan_changes(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page("approval")
     page.evaluate(
         """() => {
-          const made = document.createElement("section");
-          made.innerHTML = '<div id="rb-vote"></div>';
-          document.querySelector("main").append(made);
-          window.makeAnew = (loss, plan = "a1") => (document.getElementById("rb-vote").innerHTML =
-            `<input type="checkbox" id="own-loss" value="${loss}" aria-label="own loss">
-             <input id="own-word" aria-label="own word"><input type="hidden" name="plan_hash" value="${plan}">`);
-          window.makeAnew("links");
+          const section = document.createElement("section");
+          section.innerHTML = '<div id="rb-vote"></div>';
+          document.querySelector("main").append(section);
+          window.rerender = (loss, plan = "a1") => (document.getElementById("rb-vote").innerHTML =
+            `<input type="checkbox" id="test-checkbox" value="${loss}" aria-label="test checkbox">
+             <input id="test-input" aria-label="test input"><input type="hidden" name="plan_hash" value="${plan}">`);
+          window.rerender("links");
         }"""
     )
-    page.get_by_label("own loss").check()
-    page.get_by_label("own word").fill("portal")
-    page.evaluate("window.makeAnew('links')")
-    expect(page.get_by_label("own loss")).to_be_checked()
-    expect(page.get_by_label("own word")).to_have_value("portal")
-    page.evaluate("window.makeAnew('orders')")
-    expect(page.get_by_label("own word")).to_have_value("portal")
-    expect(page.get_by_label("own loss")).not_to_be_checked()
-    page.evaluate("window.makeAnew('links', 'b2')")  # a new plan resets the input
-    expect(page.get_by_label("own loss")).not_to_be_checked()
-    expect(page.get_by_label("own word")).to_have_value("")
+    page.get_by_label("test checkbox").check()
+    page.get_by_label("test input").fill("portal")
+    # Re-rendering the same form keeps both inputs.
+    page.evaluate("window.rerender('links')")
+    expect(page.get_by_label("test checkbox")).to_be_checked()
+    expect(page.get_by_label("test input")).to_have_value("portal")
+    # Different data loss clears only the checkbox.
+    page.evaluate("window.rerender('orders')")
+    expect(page.get_by_label("test input")).to_have_value("portal")
+    expect(page.get_by_label("test checkbox")).not_to_be_checked()
+    page.evaluate("window.rerender('links', 'b2')")  # a new plan resets the input
+    expect(page.get_by_label("test checkbox")).not_to_be_checked()
+    expect(page.get_by_label("test input")).to_have_value("")

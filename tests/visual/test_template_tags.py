@@ -28,13 +28,13 @@ def render(template: str, **context: object) -> str:
 @pytest.mark.parametrize(
     ("seconds", "expected"),
     [
-        (0, "0 s"),
-        (0.4, "0.4 s"),
-        (7, "7 s"),
-        (125, "2 min 05 s"),
-        (1440, "24 min"),
-        (10_140, "2 h 49 min"),
-        (3600, "1 h"),
+        (0, "0s"),
+        (0.4, "0.4s"),
+        (7, "7s"),
+        (125, "2m 5s"),
+        (1440, "24m"),
+        (10_140, "2h 49m"),
+        (3600, "1h"),
         (345_600, "4 days"),
         (None, "–"),
     ],
@@ -44,8 +44,8 @@ def test_duration_formatting(seconds: object, expected: str) -> None:
 
 
 def test_duration_accepts_timedelta_and_clamps_at_zero() -> None:
-    assert words.duration(timedelta(seconds=70)) == "1 min 10 s"
-    assert words.duration(timedelta(seconds=-3)) == "0 s"
+    assert words.duration(timedelta(seconds=70)) == "1m 10s"
+    assert words.duration(timedelta(seconds=-3)) == "0s"
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(168, "2:48"), (0, "0:00"), (3768, "1:02:48"), (-5, "0:00")])
@@ -59,9 +59,9 @@ def test_clock_pads_seconds_to_two_digits(seconds: int, expected: str) -> None:
         ("time", "14:02 AEST"),
         ("short", "14:02"),
         ("seconds", "14:02:00"),
-        ("age", "12 min ago"),
-        ("old", "12 min"),
-        ("both", "14:02 AEST (12 min ago)"),
+        ("age", "12m ago"),
+        ("old", "12m"),
+        ("both", "14:02 AEST (12m ago)"),
         ("full", "18 Aug 2026, 14:02:00 AEST"),
         ("day", "18 Aug 2026"),
     ],
@@ -76,7 +76,7 @@ def test_timestamp_on_another_day_includes_date() -> None:
 
 
 def test_future_timestamp_is_formatted_with_in_prefix() -> None:
-    assert times.format_timestamp(NOW + timedelta(minutes=11), "age", NOW) == "in 11 min"
+    assert times.format_timestamp(NOW + timedelta(minutes=11), "age", NOW) == "in 11m"
 
 
 def test_at_tag_includes_iso_datetime_attribute() -> None:
@@ -116,7 +116,7 @@ CONTRACT_STATES = {
 
 
 @pytest.mark.parametrize("kind", CONTRACT_STATES)
-def test_every_state_of_the_contract_has_a_mark(kind: str) -> None:
+def test_every_api_state_has_a_mark(kind: str) -> None:
     assert set(CONTRACT_STATES[kind].split()) <= set(marks.MARKS[kind])
 
 
@@ -142,19 +142,14 @@ def test_time_bar_shows_elapsed_and_typical_relative_to_limit() -> None:
     assert ' style="' not in html
 
 
-def test_recovery_rail_labels_missed_target_and_deadline() -> None:
+def test_recovery_rail_labels_missed_target_and_rto() -> None:
     start = NOW - timedelta(minutes=12)
-    past_target = bars.recovery_rail(
-        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=20)
-    )
-    past_deadline = bars.recovery_rail(
-        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=55)
-    )
-    on_time = bars.recovery_rail(
-        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=12)
-    )
-    assert "2 min after the target" in past_target
-    assert "7 min after the recovery deadline" in past_deadline
+    rto, target = start + timedelta(hours=1), start + timedelta(minutes=30)
+    past_target = bars.recovery_rail(start, rto, NOW, target, target + timedelta(minutes=2))
+    past_rto = bars.recovery_rail(start, rto, NOW, target, rto + timedelta(minutes=7))
+    on_time = bars.recovery_rail(start, rto, NOW, target, target - timedelta(minutes=6))
+    assert "2m over the target" in past_target
+    assert "7m over the RTO" in past_rto
     assert "rail-late" not in on_time
 
 
@@ -176,13 +171,14 @@ def test_chart_has_text_summary_and_table() -> None:
         title="Share links",
     )
     assert "<title" in html
-    assert "34.2 % now; limit 1 %; v2.31.0 at 14:14; times are in AEST." in html
-    assert "As a table" in html
+    assert "currently 34.2%; threshold 1%; v2.31.0 at 14:14; times are in AEST." in html
+    assert "View as table" in html
     assert ' style="' not in html
 
 
 def test_chart_line_has_gap_for_missing_readings() -> None:
     path = charts.error_chart(build_points(1, 2, None, 3, 4), (), 1.0, NOW).split('class="line" d="')[1].split('"')[0]
+    # Each "M" (move to) starts a separate segment of the SVG path.
     assert path.count("M") == 2
 
 
@@ -197,7 +193,7 @@ def test_latest_value_label_is_above_falling_line() -> None:
     assert float(label_y) < float(point_y)
 
 
-def test_the_chart_escapes_the_names_of_events() -> None:
+def test_chart_escapes_event_labels() -> None:
     html = charts.error_chart(build_points(1, 2), [{"at": NOW, "label": "<b>x</b>"}], 1.0, NOW)
     assert "<b>x" not in html
 
