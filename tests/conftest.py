@@ -33,7 +33,7 @@ def block_remote_connections(event: str, arguments: tuple[Any, ...]) -> None:
     if event != "socket.connect" or arguments[0].type != socket.SOCK_STREAM or not isinstance(arguments[1], tuple):
         return
     if not is_local_host(str(arguments[1][0])):
-        raise ConnectionRefusedError(f"Tests speak to this machine only, not to {arguments[1][0]}.")
+        raise ConnectionRefusedError(f"Tests may only connect to this machine, not to {arguments[1][0]}.")
 
 
 def is_local_host(host: str) -> bool:
@@ -76,7 +76,7 @@ def pytest_collection() -> None:
 def pytest_collection_finish() -> None:
     """Enable garbage collection again, excluding the modules and tests, which live until the end."""
     gc.freeze()
-    gc.set_threshold(20_000)  # the default of 700 cost 3 % of a page's time
+    gc.set_threshold(20_000)  # the default of 700 cost 3% of a page's time
     gc.enable()
 
 

@@ -19,9 +19,9 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from apps.timeline.exceptions import ApplicationError
 
 FATAL_SQLSTATES = {
-    "40P01": "a deadlock",
-    "55P03": "a lock that did not come",
-    "57014": "a statement that took too long",
+    "40P01": "deadlock",
+    "55P03": "lock timeout",
+    "57014": "statement timeout",
 }
 # Far longer than a race takes on a busy machine. Postgres detects a deadlock after one second.
 CONNECTION_OPTIONS = "-c lock_timeout=30000 -c statement_timeout=40000 -c timezone=UTC"
@@ -155,4 +155,4 @@ def _wait_until_blocking_another(follower_done: Event) -> None:
             )
             if cursor.fetchone():
                 return
-    raise AssertionError("The other neither ended nor waited.")
+    raise AssertionError("The follower neither finished nor blocked on a lock.")

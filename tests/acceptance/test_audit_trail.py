@@ -6,6 +6,7 @@ import csv
 import hashlib
 import io
 import json
+import re
 import subprocess
 import sys
 from datetime import UTC, datetime
@@ -44,7 +45,7 @@ def test_stream_delivers_each_event_once_and_sends_heartbeats(world: World) -> N
 
     listener = Thread(target=listen)
     listener.start()
-    assert connected.wait(60), "Nothing was heard."
+    assert connected.wait(60), "The stream sent no events."
     world.people.commander.wait_for_rollback(world.start("only-flags"))
     listener.join(90)
     event_frames = [event for event in frames if "id" in event]
@@ -93,6 +94,7 @@ def test_stakeholder_does_not_receive_internal_updates(finished_rollback: tuple[
     assert stakeholder_update["text"] in timeline_json
     assert internal_note not in timeline_json
     assert internal_note in json.dumps(people.founder.get_timeline(world.incident))
+    # The stream applies the same filter as the timeline.
     received = []
     for event in people.stakeholder.stream(f"/incidents/{world.incident}/stream", last_event_id=str(last_seq)):
         received.append(event.get("data", ""))
@@ -100,6 +102,7 @@ def test_stakeholder_does_not_receive_internal_updates(finished_rollback: tuple[
             break
     assert stakeholder_update["text"] in received[-1]
     assert internal_note not in str(received)
+    # Invalid updates are rejected.
     for invalid_body in (
         {"audience": "everybody", "text": "x"},
         {"audience": "public"},
@@ -149,10 +152,10 @@ def test_finished_run_is_anchored_and_verifiable_offline(
     arguments = [export_file, "--anchors", anchor_file, "--public-key", public_key.strip(), "--all"]
     output = subprocess.run([*script, *arguments], capture_output=True, text=True, check=True, timeout=600).stdout
     assert output.startswith("WHOLE"), output
-    assert "lie on their chains" in output
+    assert re.search(r"[1-9]\d* anchors? verified", output), output
 
 
-def test_every_vote_and_step_is_in_the_audit_log(finished_rollback: tuple[World, Any]) -> None:
+def test_every_approval_and_step_is_in_the_audit_log(finished_rollback: tuple[World, Any]) -> None:
     world, rollback = finished_rollback
     timeline = world.people.commander.get_timeline(world.incident)
     kinds = [event["kind"] for event in timeline]

@@ -49,7 +49,7 @@ def _run_full_rollback(world: World) -> tuple[World, dict[str, Any]]:
     world.prepare()
     rollback = world.propose("portal-release-rollback")
     assert rollback["state"] == "awaiting_approval", describe_rollback(rollback)
-    assert world.effects() == {}, "Something was changed before anybody had approved."
+    assert world.effects() == {}, "Something was changed before approval."
     world.approve(rollback)
     return world, world.people.commander.wait_for_rollback(rollback["id"])
 
@@ -65,7 +65,7 @@ def test_each_approved_change_is_applied_exactly_once(completed_rollbacks: Any, 
     assert [step["state"] for step in final_rollback["steps"]] == ["succeeded"] * 5
     assert [step["position"] for step in final_rollback["steps"]] == [1, 2, 3, 4, 5]
     (notification,) = world.approval_notifications
-    assert final_rollback["html_url"] in notification, "The approvers are called once."
+    assert final_rollback["html_url"] in notification, "The approval notification must link to the rollback."
     assert_consistent(world, final_rollback)
 
 
@@ -115,15 +115,18 @@ def test_connection_check_fails_only_for_wrong_credentials(pending_rollback: tup
 def test_target_is_optional_but_must_be_valid_and_unambiguous(world: World) -> None:
     world.register(OLD_RELEASE, 180, good=True)
     propose_path = f"/incidents/{world.incident}/rollbacks"
+    # The target is a reference, a version or an ID, and defaults to the latest known good release.
     for target_input, reference in ((OLD_RELEASE, OLD_RELEASE), ("v2.30.3", OLD_RELEASE), (None, GOOD_RELEASE)):
         rollback = world.propose("only-hosting", **({"target": target_input} if target_input else {}))
         assert rollback["target"]["reference"] == reference
     assert world.propose("only-hosting", target=rollback["target"]["id"])["target"] == rollback["target"]
+    # Unknown targets, the live release and unknown playbooks are rejected.
     for target in ("dpl_NOWHERE", "v9.9.9", "0" * 36):
         body = {"playbook": "only-hosting", "target": target}
         world.people.commander.post(propose_path, body).expect_problem(422, "unknown_reference")
     world.people.commander.post(propose_path, {"playbook": "only-hosting", "target": BAD_RELEASE}).expect_problem(422)
     world.people.commander.post(propose_path, {"playbook": "no-such"}).expect_problem(422, "unknown_reference")
+    # So is a version that matches two deployments.
     duplicate_version = {
         "service": world.slug,
         "environment": "production",

@@ -71,6 +71,7 @@ def _create_stuck_rollback_id(world: World) -> str:
 
 def test_retry_rechecks_provider_state_first(world: World) -> None:
     rollback_id = _create_stuck_rollback_id(world)
+    # Restore the deployment that the plan expects to be live, so that the retry finds no drift.
     world.vercel.live = "dpl_BAD0003"
     body = {"reason": "Put back by the provider"}
     world.people.commander.post(f"/rollbacks/{rollback_id}/steps/1/retry", body).expect_status(202)
@@ -88,6 +89,7 @@ def test_skipping_step_requires_the_original_approvers(world: World) -> None:
     people.commander.post(path, {"decision": "approve"}).expect_problem(403)
     people.technical_lead.post(path, {"decision": "approve"}).expect_problem(403)
     people.founder.post(path, {"decision": "approve"}).expect_status(201)
+    # One of the two required approvals is not enough.
     assert people.founder.get_rollback(rollback_id)["state"] == "needs_operator"
     people.success_lead.post(path, {"decision": "approve"}).expect_status(201)
     final_rollback = people.commander.wait_for_rollback(rollback_id)
@@ -110,7 +112,7 @@ def test_adopting_step_requires_evidence_and_second_person(world: World) -> None
     ).expect_status(201)
     final_rollback = people.commander.wait_for_rollback(rollback_id)
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
-    assert "word" in final_rollback["steps"][0]["message"]
+    assert "Marked as done without verification" in final_rollback["steps"][0]["message"]
     assert world.effects() == {}
 
 

@@ -35,6 +35,7 @@ def test_unobservable_call_with_lost_response_is_never_repeated(make_world: Call
     rollback_id = world.start("unobservable")
     stuck_rollback = people.commander.wait_for_rollback(rollback_id, "needs_operator")
     assert stuck_rollback["steps"][0]["attempts"][0]["state"] == "conflict", describe_rollback(stuck_rollback)
+    # A retry needs a second user's approval. The step is marked as done instead.
     retry_approval_id = people.commander.post(
         f"/rollbacks/{rollback_id}/steps/1/retry", {"reason": "Once more"}
     ).expect_status(202)["approval"]
@@ -91,6 +92,7 @@ def test_many_keys_are_deleted_in_batches_exactly_once(make_world: Callable[[Wor
         world.cache.keys |= dict.fromkeys(share_keys, "1")
     rollback = world.propose("only-cache")
     write_counter: list[Any] = []
+    # Drop the response to the second batch.
     world.cache.inject_fault(
         "reset_after",
         lambda entry: world.cache.is_write(entry) and (write_counter.append(1) or len(write_counter) == 2),

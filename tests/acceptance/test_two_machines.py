@@ -39,7 +39,7 @@ def second_node(portal: PortalInstance) -> Iterator[PortalInstance]:
     command = [str(ROOT / "bin" / "up"), "--port", str(node.port), "--data-dir", str(node.data_dir)]
     failed_start = subprocess.run(command, env=node.env, capture_output=True, text=True, timeout=600)
     assert failed_start.returncode == 1
-    assert "used with another SECRET_KEY and other ENCRYPTION_KEYS" in failed_start.stderr.splitlines()[-1], (
+    assert "different values for SECRET_KEY and ENCRYPTION_KEYS" in failed_start.stderr.splitlines()[-1], (
         failed_start.stderr
     )
     shutil.copy(first_data_dir.keys, DataDir(node.data_dir).keys)

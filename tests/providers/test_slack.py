@@ -49,7 +49,7 @@ def build_access(server: Any, channel: str = "C0123456") -> ConnectionConfig:
     return ConnectionConfig(server.url, {"channel": channel}, {"bot_token": "xoxb-123456"})
 
 
-def test_the_message_is_plain_text_with_our_marker(
+def test_post_sends_escaped_text_with_marker_metadata(
     slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     server = serve_slack_methods(serve, chat_postMessage={"ok": True, "channel": "C0123456", "ts": "1.2"})
@@ -76,7 +76,7 @@ def test_channel_can_be_overridden(
     assert slack.observe(access, ActionCall("post", {"text": "Hello"}), attempt_context).seen is ObservedState.OTHER
 
 
-def test_another_steps_message_with_the_same_text_is_not_ours(
+def test_same_text_with_different_marker_is_not_matched(
     slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     slack.apply(access, POST, attempt_context)
@@ -116,14 +116,14 @@ def test_missing_history_scope_makes_post_unreadable(
     assert slack.apply(access, POST, attempt_context).kind is OutcomeKind.SUCCEEDED
     verification = slack.verify(access, POST, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
-    assert "could not be read back" in verification.message
+    assert "could not be verified" in verification.message
 
 
 def test_matching_message_without_metadata_is_unreadable(
     slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
-    twin = {"ts": "1.2", "text": "Rolled back &lt;!channel&gt; &amp; done"}
-    server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [twin]})
+    message_with_same_text = {"ts": "1.2", "text": "Rolled back &lt;!channel&gt; &amp; done"}
+    server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [message_with_same_text]})
     assert slack.observe(build_access(server), POST, attempt_context).seen is ObservedState.UNREADABLE
     assert slack.verify(build_access(server), POST, attempt_context).proof is VerificationStatus.SATISFIED
 
@@ -132,6 +132,7 @@ def test_older_pages_are_searched_too(
     slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     slack.apply(access, POST, attempt_context)
+    # Enough newer messages to push the post off the first page of history.
     for number in range(210):
         simulators.run_action(
             "slack", "say", organisation="motion-mavericks", channel="incidents", text=f"Noise {number}"
@@ -166,6 +167,7 @@ def test_overlong_text_is_rejected(slack: Provider, access: ConnectionConfig, at
     assert slack.apply(access, ActionCall("post", {"text": "x" * 40_001}), attempt_context).kind is OutcomeKind.REJECTED
 
 
+# A message that the simulator seeds in #general.
 GREETING_TS = "1700000000.000100"
 REPLY = ActionCall("reply", {"thread": GREETING_TS, "channel": "general", "text": "See https://status.example & wait"})
 UPDATE = ActionCall(
@@ -249,8 +251,8 @@ def test_update_is_recognised_despite_slack_url_formatting(
     server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [stored]})
     call = replace(UPDATE, parameters={**UPDATE.parameters, "channel": "C0123456"})
     assert slack.observe(build_access(server), call).seen is ObservedState.DESIRED
-    twin = ActionCall("post", {"text": "See https://status.example & wait"})
-    assert slack.observe(build_access(server), twin, attempt_context).seen is ObservedState.UNREADABLE
+    post_with_same_text = ActionCall("post", {"text": "See https://status.example & wait"})
+    assert slack.observe(build_access(server), post_with_same_text, attempt_context).seen is ObservedState.UNREADABLE
 
 
 @pytest.mark.parametrize("error", ["message_not_found", "cant_update_message", "edit_window_closed"])
@@ -292,7 +294,7 @@ def test_title_facts_and_link_become_blocks_with_escaped_mentions(
         {"facts": ["a: " + "b" * 2000]},
         {"link": "javascript:alert(1)"},
         {"link": "https://a.example/\nb"},
-        {"title": "x", "text": "&" * 700},
+        {"title": "x", "text": "&" * 700},  # exceeds the section limit once escaped
         {"link": "https://a.example/" + "x" * 3000},
     ],
 )

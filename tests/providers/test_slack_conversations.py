@@ -48,7 +48,9 @@ def list_messages(simulators: Simulators, channel: str) -> list[dict[str, Any]]:
 def test_text_cannot_inject_mentions(fields: dict[str, Any]) -> None:
     body = json.dumps(conversation_blocks.build_payload("C1", Message(CANARIES, **fields), "m"))
     assert "evil.example" in body
-    assert "<" not in body.replace(f'"text": "{CANARIES}"', ""), "the title is plain text, which calls nobody"
+    assert "<" not in body.replace(f'"text": "{CANARIES}"', ""), (
+        "only the plain-text title may contain an unescaped “<”"
+    )
 
 
 def test_mentions_are_validated_and_deduplicated() -> None:
@@ -133,6 +135,7 @@ def test_enterprise_workspaces_resolve_to_enterprise_id(slack: SupportsChat) -> 
     org_wide = slack.parse_interaction({**click, "team": None, "enterprise": {"id": "E1"}})
     in_workspace = slack.parse_interaction({**click, "team": {"id": "T2", "enterprise_id": "E1"}})
     guest = slack.parse_interaction({**click, "team": {"id": "T2"}, "enterprise": None})
+    # Each result is (enterprise ID if there is one, else the user's team ID; workspace IDs in the enterprise).
     assert [(action.team, action.teams) for action in (command, org_wide, in_workspace, guest) if action] == [
         ("E1", ("T1",)),
         ("E1", ("T9",)),

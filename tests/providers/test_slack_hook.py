@@ -127,7 +127,7 @@ def test_slash_command_is_dispatched_with_its_text(
 ) -> None:
     response = post_webhook(connection, urlencode(SLASH_COMMAND).encode())
     assert (response.status_code, response.json()["response_type"]) == (200, "ephemeral")
-    assert "Link it" in response.json()["text"]
+    assert "Link your account" in response.json()["text"]
     assert received_webhooks[0]["event"] == "/rollback"
     assert (received_webhooks[0]["payload"]["type"], received_webhooks[0]["payload"]["text"]) == (
         "slash_command",
@@ -180,7 +180,9 @@ def test_invalid_or_stale_signature_is_rejected_and_not_stored(connection: Conne
         post_webhook(connection, body, age=-MAX_CLOCK_SKEW_SECONDS - 2),
         post_webhook(connection, body, **no_time),
         post_webhook(connection, body, **{"X-Slack-Request-Timestamp": "soon"}),
-        post_webhook(connection, body, **{"X-Slack-Request-Timestamp": str(int(time.time()) + 1)}),
+        post_webhook(
+            connection, body, **{"X-Slack-Request-Timestamp": str(int(time.time()) + 1)}
+        ),  # not the signed timestamp
         post_webhook(connection, body, **{"X-Slack-Signature": ""}),
         post_webhook(connection, body, **{"X-Slack-Signature": "v0=é"}),
         post_webhook(uuid4(), body),
@@ -210,16 +212,16 @@ def test_unsigned_content_type_is_ignored(connection: Connection, received_webho
 
 
 MALFORMED_BODIES = {
-    "payload twice": encode_form(BUTTON_PAYLOAD) + b"&" + encode_form(BUTTON_PAYLOAD),
-    "a field twice": urlencode(SLASH_COMMAND).encode() + b"&text=other",
+    "duplicate payload": encode_form(BUTTON_PAYLOAD) + b"&" + encode_form(BUTTON_PAYLOAD),
+    "duplicate field": urlencode(SLASH_COMMAND).encode() + b"&text=other",
     "no command": b"text=hello",
     "nothing": b"",
-    "no JSON": b"payload=%7B",
+    "invalid JSON": b"payload=%7B",
     "a list": b"payload=%5B%5D",
     "no type": b"payload=%7B%7D",
-    "a number for a type": b'{"type": 7}',
+    "numeric type": b'{"type": 7}',
     "not ASCII": "command=/ä&text=".encode(),
-    "half a form": b"command",
+    "field without value": b"command",
     "many fields": urlencode({f"f{n}": "1" for n in range(200)} | {"command": "/x"}).encode(),
     "NaN": b'{"type": "event_callback", "a": NaN}',
     "depth": b'{"type":"x","a":' + b"[" * 50_000 + b"]" * 50_000 + b"}",

@@ -49,7 +49,7 @@ def wait_until(predicate: Callable[[], Any], seconds: float = 10) -> Any:
     while time.monotonic() < deadline:
         if result := predicate():
             return result
-    raise AssertionError("It did not come true in time.")
+    raise AssertionError("Timed out waiting for the condition.")
 
 
 def get_socket_state(simulators: Simulators) -> dict[str, Any]:
@@ -95,11 +95,11 @@ def listening(
 def test_envelope_is_handled_before_it_is_acknowledged(access: ConnectionConfig, simulators: Simulators) -> None:
     payloads: list[Any] = []
 
-    def take(body: bytes) -> None:
-        assert get_socket_state(simulators)["heard"] == [], "nothing is acknowledged before it was taken"
+    def handle_payload(body: bytes) -> None:
+        assert get_socket_state(simulators)["heard"] == [], "the envelope was acknowledged before it was handled"
         payloads.append(json.loads(body))
 
-    with listening(simulators, access, take) as (_, errors):
+    with listening(simulators, access, handle_payload) as (_, errors):
         envelope = deliver(simulators, INTERACTIVE)
         wait_until(lambda: is_acknowledged(simulators, envelope))
     assert (payloads, errors) == ([BUTTON_PAYLOAD], [])
@@ -153,7 +153,7 @@ def test_socket_url_must_pass_ssrf_guard(
     for config in configs:
         port = config.base_url.rpartition(":")[2]
         monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{port}")
-        with pytest.raises(ProviderError, match=r"not allowed|no WebSocket"):
+        with pytest.raises(ProviderError, match=r"not allowed|invalid WebSocket URL"):
             Slack().listen(config, lambda body: None, lambda: True)
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     with pytest.raises(ProviderError, match="not allowed"):
@@ -174,7 +174,7 @@ def test_non_websocket_response_raises(access: ConnectionConfig, serve: Serve) -
     server = serve(respond_by_route(routes))
     url = server.url.replace("http", "ws") + "/link?a=b"
     routes["POST /api/apps.connections.open"] = respond_with(200, {"ok": True, "url": url})
-    with pytest.raises(ProviderError, match="answered 200"):
+    with pytest.raises(ProviderError, match="Slack returned 200"):
         Slack().listen(replace(access, base_url=server.url), lambda body: None, lambda: True)
 
 

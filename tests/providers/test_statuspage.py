@@ -21,6 +21,7 @@ from tests.providers.raw import Responder, respond_by_route, respond_with
 STATUSPAGE = registry.get_provider("statuspage")
 OPEN_INCIDENT_ID = "inc000000001"
 CREATE = ActionCall("create", {"name": "Share links fail", "body": "We are looking into it."})
+# "Digests are late" is the simulator's seeded open incident, with ID OPEN_INCIDENT_ID.
 UPDATE = ActionCall("update", {"incident": "Digests are late", "body": "Found.", "status": "identified"})
 RESOLVE = ActionCall("resolve", {"incident": "Digests are late", "body": "All is well."})
 COMPONENT = ActionCall("component_status", {"component": "Share links", "status": "partial_outage"})
@@ -58,7 +59,7 @@ def test_create_sends_all_parameters(
     assert (incident["name"], incident["impact_override"]) == ("Share links fail", "critical")
     assert incident["metadata"] == {"rollback_portal": {"rp-marker-1": "create"}}
     assert get_component_statuses(simulators)["API"] == "major_outage"
-    assert get_page(simulators)["mails"] == 0, "a drill tells nobody"
+    assert get_page(simulators)["mails"] == 0, "notify=False must not email subscribers"
 
 
 def test_resolved_incident_is_found_after_lost_create_response(
@@ -69,7 +70,7 @@ def test_resolved_incident_is_found_after_lost_create_response(
     STATUSPAGE.apply(access, ActionCall("resolve", {"incident": "Share links fail", "body": "Over."}), attempt_context)
     observation = STATUSPAGE.observe(access, CREATE, attempt_context)
     assert observation.seen is ObservedState.DESIRED
-    assert observation.summary == "It is on the incident “Share links fail”, resolved now."
+    assert observation.summary == "Posted to incident “Share links fail” (current status: resolved)."
     assert STATUSPAGE.observe(access, CREATE, replace(attempt_context, marker="another")).seen is ObservedState.OTHER
 
 
@@ -80,7 +81,7 @@ def test_update_preserves_third_party_metadata(
     STATUSPAGE.apply(access, UPDATE, replace(attempt_context, marker="rp-marker-2"))
     (incident,) = list_incidents(simulators)
     assert incident["metadata"] == {
-        "jira": {"issue_id": "OPS-7"},
+        "jira": {"issue_id": "OPS-7"},  # seeded
         "rollback_portal": {"rp-marker-1": "update", "rp-marker-2": "update"},
     }
     assert [update["status"] for update in incident["incident_updates"]] == [
@@ -138,7 +139,7 @@ def test_ambiguous_incident_name_requires_id(
     STATUSPAGE.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), attempt_context)
     outcome = STATUSPAGE.apply(access, UPDATE, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "Give the incident's id instead" in outcome.message
+    assert "Use the incident ID instead" in outcome.message
     by_id = ActionCall("update", {"incident": OPEN_INCIDENT_ID, "body": "Found."})
     assert STATUSPAGE.apply(access, by_id, attempt_context).kind is OutcomeKind.SUCCEEDED
 
@@ -191,16 +192,16 @@ def test_string_and_list_errors_are_both_handled(
         foreign_access = replace(access, settings={"page_id": "someoneelses"})
         assert STATUSPAGE.apply(foreign_access, CREATE, attempt_context).kind is OutcomeKind.REJECTED
     simulators.inject_fault("status", slug="statuspage", status=422, body='{"error": ["Name is taken"]}')
-    assert "It says: “Name is taken”." in STATUSPAGE.apply(access, CREATE, attempt_context).message
+    assert "Response: “Name is taken”." in STATUSPAGE.apply(access, CREATE, attempt_context).message
 
 
 @pytest.mark.parametrize(
     ("overrides", "problem"),
     [
-        ({"components": {"API": "broken"}}, "“API” cannot be “broken”"),
+        ({"components": {"API": "broken"}}, "Invalid state “broken” for “API”"),
         ({"components": ["API"]}, "“components” must map names to states."),
-        ({"name": "x" * 256}, "“name” is longer than 255 characters."),
-        ({"body": "x" * 25_001}, "“body” is longer than 25000 characters."),
+        ({"name": "x" * 256}, "“name” must be at most 255 characters."),
+        ({"body": "x" * 25_001}, "“body” must be at most 25000 characters."),
         ({"status": "resolved"}, "“status” must be one of"),
     ],
 )
@@ -208,7 +209,7 @@ def test_invalid_parameters_fail_validation(overrides: dict[str, Any], problem: 
     assert STATUSPAGE.problems(replace(CREATE, parameters={**CREATE.parameters, **overrides}))[0].startswith(problem)
 
 
-def test_an_unknown_component_is_refused_by_name(
+def test_unknown_component_is_rejected_by_name(
     access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
     call = replace(CREATE, parameters={**CREATE.parameters, "components": {"Cellar": "major_outage"}})
@@ -219,7 +220,7 @@ def test_an_unknown_component_is_refused_by_name(
 
 
 def build_incidents(total: int) -> list[dict[str, Any]]:
-    """Return incidents of which only the last is ours."""
+    """Return incidents of which only the last has the portal's marker."""
     incident_list = [
         {"id": f"i{number}", "name": "Old", "status": "resolved", "metadata": {}} for number in range(total)
     ]
@@ -227,7 +228,7 @@ def build_incidents(total: int) -> list[dict[str, Any]]:
     return incident_list
 
 
-def test_our_incident_is_found_on_the_third_page(serve: Serve, attempt_context: AttemptContext) -> None:
+def test_incident_lookup_follows_pagination(serve: Serve, attempt_context: AttemptContext) -> None:
     all_incidents, offsets = build_incidents(201), iter((0, 100, 200))
 
     def serve_next_page(request: Any, connection: Any) -> None:
@@ -257,8 +258,8 @@ def test_response_for_another_incident_is_ambiguous(serve: Serve, attempt_contex
 
 def test_preflight_reports_page_components_and_open_incidents(access: ConnectionConfig) -> None:
     findings = {finding.code: finding for finding in STATUSPAGE.check(access)}
-    assert findings["sign-in"].message == "Signed in; the page Motion Mavericks Status is there."
-    assert findings["components"].message == "It has 3 components: App, API, Share links."
+    assert findings["sign-in"].message == "Authenticated. Found page Motion Mavericks Status."
+    assert findings["components"].message == "Components (3): App, API, Share links."
     assert (findings["open"].level, "Digests are late" in findings["open"].message) == ("warning", True)
     assert {"rights", "limits"} <= set(findings)
 

@@ -18,8 +18,8 @@ def summarise_findings(findings: list[Finding]) -> list[tuple[str, str]]:
 def test_balance_check_does_not_disclose_amounts(connect: Connect) -> None:
     result = registry.get_provider("stripe").examine(connect("stripe"), BALANCE)
     assert result.holds is True
-    assert result.message == "Stripe answers with the live balance (EUR)."
-    assert "184" not in repr(result)
+    assert result.message == "Stripe returned the live mode balance (EUR)."
+    assert "184" not in repr(result)  # the leading digits of the simulator's balance
 
 
 @pytest.mark.parametrize(("livemode", "mode"), [(False, "live"), (True, "test")])
@@ -28,7 +28,7 @@ def test_mode_mismatch_fails_balance_check(connect: Connect, simulators: Simulat
     access = connect("stripe", settings={"mode": mode})
     result = registry.get_provider("stripe").examine(access, BALANCE)
     assert result.holds is False
-    assert f"the connection says {mode}" in result.message
+    assert f"the connection is set to {mode} mode" in result.message
     assert summarise_findings(registry.get_provider("stripe").check(access)) == [("ok", "sign-in"), ("error", "mode")]
 
 
@@ -58,7 +58,7 @@ def test_publishable_key_is_rejected_before_sending(connect: Connect, log: list[
 def test_unknown_key_fails_preflight(connect: Connect) -> None:
     findings = registry.get_provider("stripe").check(connect("stripe", credentials={"api_key": "rk_live_unknown_key"}))
     assert summarise_findings(findings) == [("error", "sign-in")]
-    assert "answered 401" in findings[0].message
+    assert "returned 401" in findings[0].message
 
 
 def test_failed_payments_are_measured(connect: Connect, simulators: Simulators) -> None:
@@ -71,6 +71,6 @@ def test_failed_payments_are_measured(connect: Connect, simulators: Simulators) 
 def test_any_action_is_reported_as_unsupported(connect: Connect, log: list[str]) -> None:
     stripe, call = registry.get_provider("stripe"), ActionCall("refund", {})
     access = connect("stripe")
-    assert stripe.problems(call) == ("Stripe has no action “refund”.",)
-    assert stripe.observe(access, call).summary == "Stripe has no action “refund”."
+    assert stripe.problems(call) == ("Stripe does not support the action “refund”.",)
+    assert stripe.observe(access, call).summary == "Stripe does not support the action “refund”."
     assert log == []

@@ -33,7 +33,7 @@ def list_messages(simulators: Simulators) -> list[dict[str, Any]]:
 
 
 def get_card_lines(card: dict[str, Any]) -> list[str]:
-    """Return each line of a card as people read it."""
+    """Return each line of a card as displayed."""
     return ["".join(run["text"] for run in element.get("inlines", [element])) for element in card["body"]]
 
 
@@ -76,7 +76,9 @@ def test_user_text_stays_literal_and_links_match_their_text(
     card = message["card"]
     validate_card(card)
     assert get_card_lines(card) == ["RB-7", MARKUP_TEXT, "Severity: P1", "Founder by 14:05 UTC"]
-    assert [len(element["inlines"]) for element in card["body"]][2:] == [2, 1], "only a name stands out"
+    assert [len(element["inlines"]) for element in card["body"]][2:] == [2, 1], (
+        "only a “name: value” fact is split, to show its name in bold"
+    )
     link_targets = [run["selectAction"]["url"] for run in card["body"][1]["inlines"] if "selectAction" in run]
     assert link_targets == ["https://evil.example", "https://status.example/a"]
     assert [action["url"] for action in card["actions"]] == [link]
@@ -102,8 +104,8 @@ def test_oversized_message_is_rejected_in_playbooks_and_truncated_in_notificatio
 @pytest.mark.parametrize(
     ("webhook_url", "expected_text"),
     [
-        ("http://a.example/workflows/1?sig=secret", "begins with https://"),
-        (f"https://a.example{INVOKE_PATH.format(workflow=1)}?sig=secret", "There is no such workflow any more."),
+        ("http://a.example/workflows/1?sig=secret", "must be a full URL that starts with https://"),
+        (f"https://a.example{INVOKE_PATH.format(workflow=1)}?sig=secret", "Workflow not found."),
         ("https://motion.webhook.office.com/webhookb2/1", "has retired"),
     ],
 )
@@ -125,9 +127,9 @@ def test_disabled_workflow_or_bad_signature_gives_advice(
     unsigned_access = connect(
         "teams", credentials={"webhook_url": access.credentials["webhook_url"].partition("&sig=")[0]}
     )
-    assert "lacks its signature" in TEAMS.apply(unsigned_access, call, attempt_context).message
+    assert "The URL has no signature" in TEAMS.apply(unsigned_access, call, attempt_context).message
     missigned_access = connect("teams", credentials={"webhook_url": access.credentials["webhook_url"] + "0"})
-    assert "Copy the address again" in TEAMS.check(missigned_access)[0].message
+    assert "is invalid. Copy the URL again" in TEAMS.check(missigned_access)[0].message
     simulators.update_settings("teams", switched_on=False)
     assert "Turn it on in Power Automate" in TEAMS.apply(access, call, attempt_context).message
     assert "Turn it on in Power Automate" in TEAMS.check(access)[0].message
@@ -155,10 +157,10 @@ def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, attemp
     access = connect("teams", settings={"channel": "incidents"})
     assert TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#incidents"})).notes == ()
     ((_, channel_warning),) = TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#releases"})).notes
-    assert "goes to incidents and not to #releases" in channel_warning
+    assert "goes to incidents instead of #releases" in channel_warning
     update = ActionCall("update", {"message": "1", "text": "Hello"})
-    ((_, refusal),) = TEAMS.settle(access, update).notes
-    assert "not changed" in refusal
+    ((_, update_warning),) = TEAMS.settle(access, update).notes
+    assert "can only post new messages" in update_warning
     assert TEAMS.apply(access, update, attempt_context).kind is OutcomeKind.REJECTED
 
 
@@ -167,12 +169,12 @@ def test_channel_is_discovered_from_webhook_url_alone(connect: Connect) -> None:
     assert get_token_field_name(TEAMS) == "webhook_url"
     (resource,) = TEAMS.places(replace(connect("teams"), settings={}, credentials={"webhook_url": url}))
     assert (resource.name, resource.settings) == ("channel", {})
-    with pytest.raises(ProviderError, match="Copy the address again"):
+    with pytest.raises(ProviderError, match="Copy the URL again"):
         TEAMS.places(connect("teams", credentials={"webhook_url": f"{url}0"}))
 
 
 def test_preflight_distinguishes_wrong_secret_from_wrong_team(connect: Connect) -> None:
     bad_secret = connect("teams", credentials={"app_secret": "not-the-secret"})
-    assert "does not let the app sign in" in TEAMS.check(bad_secret)[0].message
+    assert "rejected the app's credentials" in TEAMS.check(bad_secret)[0].message
     other_team = connect("teams", settings={"channel": "19:other@thread.tacv2"}, credentials=APP_CREDENTIALS)
     assert [finding.level for finding in TEAMS.check(other_team)] == ["ok", "error"]

@@ -45,6 +45,7 @@ def test_rollback_sends_one_post_with_reason_and_team(
     long_reason_attempt = replace(attempt_context, reason="Because of INC-1. " + "x" * 400)
     assert vercel.apply(access, ROLLBACK, long_reason_attempt).kind is OutcomeKind.SUCCEEDED
     changes = [line for line in log if line.startswith("→")]
+    # The reason is truncated to 250 characters: 18 of text and 232 of padding.
     assert changes == [
         f"→ POST /vercel/v1/projects/prj_portal/rollback/{TARGET}?description=Because%20of%20INC-1.%20"
         + "x" * 232
@@ -60,7 +61,7 @@ def test_accepted_rollback_is_pending_until_aliases_move(
     vercel.apply(access, ROLLBACK, attempt_context)
     observation = vercel.observe(access, ROLLBACK)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
-    assert observation.identity != baseline.identity, "a job under way must never look like “not applied”"
+    assert observation.identity != baseline.identity, "a job in progress must not look like “not applied”"
     assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
     verification = vercel.verify(access, ROLLBACK, attempt_context)
@@ -133,7 +134,7 @@ def test_hobby_plan_limit_is_reported_in_preflight_and_outcome(
     assert "Nothing was changed" in outcome.message
 
 
-def test_a_deleted_deployment_is_refused(
+def test_rollback_to_deleted_deployment_is_rejected(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "remove", deployment=TARGET)
@@ -146,7 +147,7 @@ def test_read_only_token_is_rejected(
     simulators.update_settings("vercel", rights="read")
     outcome = vercel.apply(access, ROLLBACK, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "rights" in outcome.message
+    assert "permissions" in outcome.message
 
 
 def test_rollback_pins_production_and_promotion_unpins_it(
@@ -175,7 +176,7 @@ def test_rollback_during_rolling_release_completes_when_release_ends(
     simulators.update_settings("vercel", rolling_release={"deployment": LIVE, "percent": 50})
     observation = vercel.observe(access, ROLLBACK)
     assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"live": LIVE}), (
-        "what it is at 100 %, so no drift when it is"
+        "the identity is the rolling release's deployment, so reaching 100% is not drift"
     )
     assert vercel.verify(access, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
     assert vercel.inverse_of(ROLLBACK, observation) == ActionCall("promote", {"deployment": LIVE})
@@ -208,13 +209,14 @@ def test_desired_state_requires_no_active_rolling_release(
     assert vercel.observe(config, ROLLBACK).seen is expected_state
 
 
-def test_a_promotion_skips_the_stages_of_a_rolling_release(
+def test_promotion_skips_rolling_release_stages(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("vercel", release_stages=[10, 50])
     promote = ActionCall("promote", {"deployment": "dpl_5Bn1mXcD"})
     ((level, text),) = vercel.settle(access, promote).notes
-    assert (level, "stages (10 %, 50 %)" in text) == ("warning", True)
+    assert (level, "(10%, 50%). This step skips the stages" in text) == ("warning", True)
+    # The first request starts the rolling release, and the second completes it.
     first_outcome, second_outcome = (
         vercel.apply(access, promote, attempt_context),
         vercel.apply(access, promote, attempt_context),
@@ -233,14 +235,14 @@ def test_rolling_release_steps_are_bound_to_planned_deployment(
     simulators.run_action("vercel", "roll_out", **parameters, percent=10, stages=[10, 50])
     assert vercel.settle(access, ActionCall("stop_rolling_release", {})).parameters == parameters
     assert vercel.settle(access, ActionCall("continue_rolling_release", {})).parameters == {**parameters, "percent": 50}
-    with pytest.raises(ProviderError, match="brings dpl_5Bn1mXcD, not dpl_other"):
+    with pytest.raises(ProviderError, match="is for dpl_5Bn1mXcD, not dpl_other"):
         vercel.settle(access, ActionCall("finish_rolling_release", {"deployment": "dpl_other"}))
     simulators.update_settings("vercel", rolling_release=False)
     assert (
         vercel.apply(access, ActionCall("finish_rolling_release", parameters), attempt_context).kind
         is OutcomeKind.REJECTED
     )
-    with pytest.raises(ProviderError, match="nothing to go on with"):
+    with pytest.raises(ProviderError, match="No rolling release is in progress"):
         vercel.settle(access, ActionCall("continue_rolling_release", {}))
 
 
@@ -257,7 +259,7 @@ def test_deployments_are_listed_newest_first_with_metadata(vercel: Vercel, acces
     assert by_id[TARGET].served_production
     assert by_id[TARGET].commit
     assert not by_id["dpl_6Pv5wNyG"].served_production if "dpl_6Pv5wNyG" in by_id else True
-    assert "dpl_3Er8uFaP" not in by_id, "a failed build cannot be gone back to"
+    assert "dpl_3Er8uFaP" not in by_id, "a failed build is not a rollback target"
 
 
 def test_deployment_list_follows_pagination(vercel: Vercel, access: ConnectionConfig, simulators: Simulators) -> None:
@@ -326,7 +328,7 @@ def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
     [
         (
             {PROJECT_ROUTE: {"alias": [{"domain": "a", "environment": "production", "deployment": {"id": "dpl_1"}}]}},
-            "addresses",
+            "production domains",
         ),
         (
             {
@@ -347,11 +349,11 @@ def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
                     "lastAliasRequest": {"jobStatus": "succeeded", "toDeploymentId": "dpl_1", "type": "promote"}
                 }
             },
-            "request",
+            "last completed promotion or rollback",
         ),
         (
             {PROJECT_ROUTE: {}, "GET /projects/prj_1/production-deployment": {"deployment": {"id": "dpl_1"}}},
-            "production deployment",
+            "the production deployment",
         ),
         (
             {
@@ -365,11 +367,11 @@ def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
                     ]
                 },
             },
-            "newest",
+            "latest production deployment",
         ),
         (
             {PROJECT_ROUTE: {}, "GET /v7/deployments": {"deployments": [{"uid": "dpl_1", "readyState": "READY"}]}},
-            "newest",
+            "latest production deployment",
         ),
     ],
 )

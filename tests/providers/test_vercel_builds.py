@@ -66,7 +66,7 @@ def test_redeploy_of_prebuilt_output_warns(vercel: Vercel, serve: Serve) -> None
     }
     config = ConnectionConfig(serve(respond_by_route(routes)).url, {"project_id": "prj_1"}, {"token": "vercel-token"})
     ((level, text),) = vercel.settle(config, ActionCall("redeploy", {"deployment": "dpl_1"})).notes
-    assert (level, "takes the same output again" in text) == ("warning", True)
+    assert (level, "reuses its output" in text) == ("warning", True)
 
 
 def test_variable_changed_after_build_is_restored_from_live_release(
@@ -88,7 +88,11 @@ def test_variable_changed_by_live_release_is_restored_from_previous(vercel: Verc
 
 
 @pytest.mark.parametrize(
-    ("name", "reason"), [("MAIL_API_KEY", "never tells its value"), ("PUBLIC_API_URL", "have the same PUBLIC_API_URL")]
+    ("name", "reason"),
+    [
+        ("MAIL_API_KEY", "cannot read or restore its value"),
+        ("PUBLIC_API_URL", "all use the current value of PUBLIC_API_URL"),
+    ],
 )
 def test_unrestorable_variable_is_reported_at_plan_time(
     vercel: Vercel,
@@ -110,16 +114,18 @@ def test_build_from_run_can_be_promoted_after_rollback(
 ) -> None:
     vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
     simulators.advance(30)
+    # After a rollback, a redeploy that waits to go live cannot succeed, and the plan says so.
     assert (
-        "takes no new build automatically"
+        "will fail because auto-promotion has been off"
         in vercel.settle(access, ActionCall("redeploy", {"deployment": LIVE})).notes[0][1]
     )
+    # Building and then promoting works, but only within the same run.
     vercel.apply(access, REDEPLOY, attempt_context)
     simulators.advance(30)
     assert vercel.verify(access, REDEPLOY, attempt_context).proof is VerificationStatus.SATISFIED
     assert vercel.observe(access, PROMOTE_BUILD, attempt_context).seen is ObservedState.OTHER
     assert vercel.apply(access, PROMOTE_BUILD, replace(attempt_context, run="another run")).message.startswith(
-        "Vercel lists no"
+        "No build from this run found"
     )
     vercel.apply(access, PROMOTE_BUILD, attempt_context)
     simulators.advance(30)
@@ -149,7 +155,7 @@ def test_replaced_check_passes_once_merged_commit_is_live(
     simulators.run_action(
         "github", "commit", repository="motion-mavericks/portal", branch="main", message="Fix share links"
     )
-    assert vercel.examine(access, check).holds is False
+    assert vercel.examine(access, check).holds is False  # still building
     simulators.advance(30)
     assert vercel.examine(access, check).holds is True
     vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
@@ -183,6 +189,8 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
     assert vercel.settle(access, rollback).notes == ()
     assert vercel.observe(access, cut_off).seen is ObservedState.DESIRED
     simulators.run_action("vercel", "configure", project="prj_portal", skewProtectionMaxAge=43200)
-    assert f"go on using {LIVE} for up to 12 hours" in vercel.settle(access, rollback).notes[0][1]
+    assert (
+        f"Active sessions on {LIVE} can keep using it for up to 12 hours" in vercel.settle(access, rollback).notes[0][1]
+    )
     vercel.apply(access, cut_off, attempt_context)
     assert vercel.verify(access, cut_off, attempt_context).proof is VerificationStatus.SATISFIED

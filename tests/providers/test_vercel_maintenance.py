@@ -55,7 +55,7 @@ def test_maintenance_redirects_all_paths_until_disabled(
             307,
             True,
         )
-    assert visit_site(simulators, "/maintenance.html").status == 200, "the page itself is no loop"
+    assert visit_site(simulators, "/maintenance.html").status == 200, "the maintenance page must not redirect to itself"
     assert vercel.verify(access, MAINTENANCE_ON, attempt_context).proof is VerificationStatus.SATISFIED
     inverse = vercel.inverse_of(MAINTENANCE_ON, baseline)
     assert inverse == MAINTENANCE_OFF
@@ -108,7 +108,7 @@ def test_changing_page_updates_existing_rule(
     assert visit_site(simulators, "/").status == 200
 
 
-def test_other_rules_stay_as_they_are(
+def test_maintenance_preserves_other_routing_rules(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule=RULE)
@@ -122,7 +122,7 @@ def test_unrelated_draft_is_never_published(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule=RULE, draft=True)
-    assert "not published" in vercel.observe(access, MAINTENANCE_ON).summary
+    assert "unpublished routing changes" in vercel.observe(access, MAINTENANCE_ON).summary
     outcome = vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "Nothing was changed" in outcome.message
@@ -135,20 +135,20 @@ def test_retry_publishes_draft_left_by_failed_attempt(
     simulators.inject_fault("status", slug="vercel", path="routes/versions", status=422)
     outcome = vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert "prepared as a draft" in outcome.message
+    assert "saved as a draft" in outcome.message
     assert "Nothing was changed" not in outcome.message
     assert visit_site(simulators, "/maintenance.html").status == 200
     assert vercel.observe(access, MAINTENANCE_ON).seen is ObservedState.OTHER
     assert vercel.apply(access, MAINTENANCE_ON, attempt_context).kind is OutcomeKind.SUCCEEDED
     assert visit_site(simulators, "/").status == 307
     staged = [entry for entry in simulators.journal("vercel") if entry["path"].endswith("/routes")]
-    assert len(staged) == 1, "the draft was found and not made again"
+    assert len(staged) == 1, "the retry must reuse the draft"
 
 
 def test_permit_revoked_before_publish_leaves_site_unchanged(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    permits = iter([True, False])
+    permits = iter([True, False])  # allow saving the draft, deny publishing it
     outcome = vercel.apply(access, MAINTENANCE_ON, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert visit_site(simulators, "/share/errors").status == 200
@@ -191,4 +191,4 @@ def test_pause_blocks_traffic_and_is_reversible(
     assert vercel.inverse_of(PAUSE, vercel.observe(access, PAUSE)) is None
     vercel.apply(access, UNPAUSE, attempt_context)
     assert visit_site(simulators, "/").status == 200
-    assert "pin" in " ".join(vercel.list_lasting_effects(UNPAUSE))
+    assert "turns auto-promotion on" in " ".join(vercel.list_lasting_effects(UNPAUSE))

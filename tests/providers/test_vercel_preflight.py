@@ -35,10 +35,10 @@ def test_all_checks_pass_in_initial_state(access: ConnectionConfig) -> None:
 @pytest.mark.parametrize(
     ("days", "level", "text"),
     [
-        (90, "ok", "good until"),
+        (90, "ok", "valid until"),
         (3, "warning", "in 3 days"),
         (0, "ok", "does not expire"),
-        (None, "ok", "does not tell"),
+        (None, "ok", "did not return the token's expiry date"),
     ],
 )
 def test_token_expiry_is_reported_when_available(
@@ -52,7 +52,11 @@ def test_token_expiry_is_reported_when_available(
 
 @pytest.mark.parametrize(
     ("rights", "level", "text"),
-    [("full", "ok", "may do everything"), ("read", "error", "only look"), ("deploy", "warning", "change environment")],
+    [
+        ("full", "ok", "has all required permissions"),
+        ("read", "error", "is read-only"),
+        ("deploy", "warning", "change environment"),
+    ],
 )
 def test_missing_project_permissions_are_reported(
     rights: str, level: str, text: str, access: ConnectionConfig, simulators: Simulators
@@ -83,32 +87,32 @@ def test_warns_before_last_rollback_candidate_expires(serve: Serve) -> None:
     )
     findings = preflight._check_rollback_targets(access, "dpl_2")
     assert [finding.level for finding in findings] == ["ok", "warning"]
-    assert "go back to 1 earlier" in findings[0].message
-    assert findings[1].message.startswith("dpl_1, the newest one to go back to, is deleted on ")
+    assert "1 earlier deployment" in findings[0].message
+    assert findings[1].message.startswith("The latest rollback target, dpl_1, will be deleted on ")
 
 
 def test_hobby_plan_limits_are_reported(access: ConnectionConfig, simulators: Simulators) -> None:
     simulators.update_settings("vercel", plan="hobby")
     (finding,) = get_findings(access, "plan")
-    assert (finding.level, "right before" in finding.message) == ("warning", True)
+    assert (finding.level, "only roll back to the previous deployment" in finding.message) == ("warning", True)
 
 
 def test_unrestorable_variables_are_counted(access: ConnectionConfig, simulators: Simulators) -> None:
     (finding,) = get_findings(access, "variables")
-    assert "Of 3 environment variables, 1 are sensitive" in finding.message
+    assert "1 of 3 environment variables" in finding.message
     simulators.update_settings("vercel", tells_deployment_env=False)
     assert [finding.level for finding in get_findings(access, "variables")] == ["ok", "warning"]
     simulators.inject_fault("status", slug="vercel", path="/env", reads=True, status=403, times=9)
     (finding,) = get_findings(access, "variables")
-    assert (finding.level, "cannot be told" in finding.message) == ("warning", True)
+    assert (finding.level, "cannot be detected or restored" in finding.message) == ("warning", True)
 
 
 def test_maintenance_pause_and_draft_rules_are_reported(access: ConnectionConfig, simulators: Simulators) -> None:
     rule = {"name": "Maintenance (rollback portal)", "route": {"src": "^/.*$", "dest": "/away", "status": 307}}
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule={**rule, "name": "Other"}, draft=True)
-    assert "not published" in get_findings(access, "routes")[0].message
+    assert "unpublished routing changes" in get_findings(access, "routes")[0].message
     simulators.run_action("vercel", "add_rule", project="prj_portal", rule=rule)
-    assert "sent to /away" in get_findings(access, "routes")[0].message
+    assert "redirected to /away" in get_findings(access, "routes")[0].message
     simulators.run_action("vercel", "pause", project="prj_portal")
     assert "paused" in get_findings(access, "live")[0].message
 
@@ -116,7 +120,7 @@ def test_maintenance_pause_and_draft_rules_are_reported(access: ConnectionConfig
 def test_unreadable_routing_rules_warn(access: ConnectionConfig, simulators: Simulators) -> None:
     simulators.inject_fault("status", slug="vercel", path="routes", reads=True, status=402, times=9)
     (finding,) = get_findings(access, "routes")
-    assert (finding.level, "Maintenance cannot be switched" in finding.message) == ("warning", True)
+    assert (finding.level, "Maintenance mode is unavailable" in finding.message) == ("warning", True)
 
 
 def test_disabled_auto_assignment_without_rollback_warns(access: ConnectionConfig, simulators: Simulators) -> None:

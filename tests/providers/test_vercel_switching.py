@@ -62,7 +62,7 @@ def test_switching_alias_leaves_others_and_does_not_pin(
     assert vercel.pinned(access) is None
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     assert vercel.observe(access, SWITCH).identity == {"serves": pushed["deployment"]}
-    assert any("takes the address over" in line for line in vercel.list_lasting_effects(SWITCH))
+    assert any("takes over the domain" in line for line in vercel.list_lasting_effects(SWITCH))
 
 
 def test_new_alias_has_no_inverse(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:
@@ -85,11 +85,11 @@ def test_already_assigned_alias_is_resolved_by_observing(
 @pytest.mark.parametrize(
     ("code", "status", "advice"),
     [
-        ("cert_missing", 400, "issue one"),
-        ("cert_expired", 400, "issue one"),
-        ("alias_in_use", 403, "Another project"),
-        ("deployment_not_ready", 400, "until the deployment is built"),
-        ("gone", 410, "choose another"),
+        ("cert_missing", 400, "Issue one"),
+        ("cert_expired", 400, "Issue a new one"),
+        ("alias_in_use", 403, "assigned to another project"),
+        ("deployment_not_ready", 400, "Wait for the deployment to finish building"),
+        ("gone", 410, "Choose another deployment"),
     ],
 )
 def test_alias_errors_include_advice(
@@ -135,7 +135,7 @@ def test_redeploy_completes_only_when_live(
     assert vercel.live(access).reference == deployment_id
 
 
-def test_another_steps_build_is_not_taken_for_ours(
+def test_build_with_another_steps_marker_is_ignored(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
     vercel.apply(access, REDEPLOY, replace(attempt_context, marker="rp-marker-2"))
@@ -151,7 +151,7 @@ def test_redeploy_while_pinned_fails_and_advises_promotion(
     simulators.advance(30)
     verification = vercel.verify(access, REDEPLOY, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
-    assert "Promote it" in verification.message
+    assert "Promote the build" in verification.message
 
 
 def test_failed_build_is_reported_and_production_unchanged(
@@ -161,7 +161,7 @@ def test_failed_build_is_reported_and_production_unchanged(
     simulators.run_action("vercel", "fail_build", deployment=deployment_id)
     verification = vercel.verify(access, REDEPLOY, attempt_context)
     assert verification.proof is VerificationStatus.VIOLATED
-    assert "production was not changed" in verification.message
+    assert "Production was not changed" in verification.message
     assert vercel.live(access).reference == LIVE
 
 
@@ -194,7 +194,7 @@ def test_alias_assignment_failure_is_reported(
     assert "were not assigned" in verification.message
 
 
-def test_a_deployment_of_another_project_is_not_built(
+def test_redeploy_rejects_deployment_of_another_project(
     vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
     body: dict[str, Any] = {"id": LIVE, "name": "other", "project": {"id": "prj_2", "name": "other"}}
@@ -231,7 +231,7 @@ def test_unsuccessful_promotion_keeps_pin(status: str, vercel: Vercel, serve: Se
     assert vercel.observe(config, ActionCall("promote", {"deployment": OLDER})).seen is ObservedState.OTHER
 
 
-def test_promoting_what_is_live_and_pinned_ends_the_pin(
+def test_promoting_live_deployment_removes_pin(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     vercel.apply(access, ActionCall("rollback", {"deployment": OLDER}), attempt_context)
@@ -243,6 +243,7 @@ def test_promoting_what_is_live_and_pinned_ends_the_pin(
     simulators.advance(30)
     assert vercel.observe(access, unpin).seen is ObservedState.DESIRED
     assert vercel.pinned(access) is None
+    # Auto-promotion is on again, so the next push goes live.
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     assert vercel.live(access).reference == pushed["deployment"]
 

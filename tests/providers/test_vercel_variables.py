@@ -23,6 +23,7 @@ from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators import accounts
 
+# Seeded deployments. NAME is the only variable whose value differs between them.
 LIVE, PREVIOUS = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK"
 NAME, SECRET, SENSITIVE = "SHARE_SIGNING_KEY_ID", "canary-value-of-a-variable", "MAIL_API_KEY"
 RESTORE_VARIABLE = ActionCall("put_variable_back", {"variable": NAME, "deployment": PREVIOUS})
@@ -63,12 +64,13 @@ def set_variable(account: accounts.Vercel, name: str, value: str) -> None:
     assert account("PATCH", path, {"value": value}).status == 200
 
 
-def test_a_snapshot_has_names_times_and_fingerprints_and_no_value(vercel: Vercel, access: ConnectionConfig) -> None:
+def test_snapshot_has_metadata_but_no_values(vercel: Vercel, access: ConnectionConfig) -> None:
     assert isinstance(vercel, SupportsVariables)
     snapshot = {variable.name: variable for variable in vercel.variables(access, FINGERPRINT_KEY)}
     assert list(snapshot) == ["MAIL_API_KEY", "PUBLIC_API_URL", "SHARE_SIGNING_KEY_ID"]
     assert [variable.readable for variable in snapshot.values()] == [False, True, True]
     assert all(variable.changed_at for variable in snapshot.values())
+    # The domain is part of the value of PUBLIC_API_URL.
     assert "motion-mavericks.example" not in repr(snapshot)
 
 
@@ -97,7 +99,7 @@ def test_visibility_field_takes_precedence_over_type() -> None:
 
 def test_reauthentication_challenge_is_explained(vercel: Vercel, serve: Serve) -> None:
     server = serve(respond_with(403, {"error": {"code": "challenge_required", "message": "Challenge required"}}))
-    with pytest.raises(ProviderError, match="only to a person who has just signed in"):
+    with pytest.raises(ProviderError, match="requires a recent interactive sign-in"):
         vercel.variables(replace(STUB_ACCESS, base_url=server.url), FINGERPRINT_KEY)
 
 
@@ -174,6 +176,7 @@ def test_restore_never_discloses_value(
     simulators: Simulators,
     log: list[str],
 ) -> None:
+    # Build a deployment with the secret value, overwrite the variable, then restore it from that build.
     set_variable(account, NAME, SECRET)
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     set_variable(account, NAME, "wrong-value-after-it")
@@ -231,7 +234,7 @@ def test_out_of_band_change_is_drift(
 ) -> None:
     baseline = vercel.observe(access, RESTORE_VARIABLE)
     simulators.advance(5)
-    set_variable(account, NAME, "by another hand")
+    set_variable(account, NAME, "changed outside the portal")
     assert vercel.observe(access, RESTORE_VARIABLE).identity != baseline.identity
 
 
@@ -242,7 +245,7 @@ def test_sensitive_variable_needs_operator(
     assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
-    assert "never tells its value" in outcome.message
+    assert "cannot read or restore its value" in outcome.message
     assert "Nothing was sent" in outcome.message
     assert simulators.journal("vercel") == []
 
@@ -280,7 +283,7 @@ def test_deleted_sensitive_variable_needs_operator(
     assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
-    assert "it was sensitive then, or empty" in outcome.message
+    assert "sensitive or empty in that build" in outcome.message
     assert simulators.journal("vercel") == before
     assert not next(
         variable for variable in vercel.variables(access, FINGERPRINT_KEY, PREVIOUS) if variable.name == SENSITIVE
@@ -348,8 +351,8 @@ def test_check_lists_differences_and_flags_unreadable_values(
     result = vercel.examine(access, UNCHANGED_CHECK)
     assert result.holds is False
     lines = [text for mark, text in result.readings if mark == "failed"]
-    assert len(lines) == 2
-    assert any("told by its time" in line for line in lines)
+    assert len(lines) == 2  # NAME and SENSITIVE
+    assert any("based on modification time" in line for line in lines)
 
 
 def test_unreadable_check_is_inconclusive(vercel: Vercel, serve: Serve) -> None:
