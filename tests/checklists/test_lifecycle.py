@@ -33,9 +33,9 @@ def test_latest_completion_wins_and_history_is_kept(item, ian, tess):
     assert item.latest_completion.person == tess
     events = Event.objects.filter(kind__startswith="checklist.item").order_by("pk")
     assert [event.text for event in events] == [
-        "Ian Commander ticked: Compare row counts – Same counts",
-        "Tess Technical took back the tick: Compare row counts – One table was missing",
-        "Tess Technical ruled out as not applicable: Compare row counts",
+        "Ian Commander completed: Compare row counts – Same counts",
+        "Tess Technical reopened: Compare row counts – One table was missing",
+        "Tess Technical marked as not applicable: Compare row counts",
     ]
     assert {event.incident_id for event in events} == {item.checklist.incident_id}
 
@@ -74,14 +74,14 @@ def test_open_item_with_due_time_is_a_follow_up(item, ian, environment):
 def test_concurrent_completions_record_one_per_item(checklist, ian, tess):
     first, second, third = checklist.items.all()
 
-    def press(pair):
+    def complete_item(pair):
         try:
             lifecycle.set_item_result(pair[0], by=pair[1], result="done")
         finally:
             connections.close_all()
 
     with ThreadPoolExecutor(6) as threads:
-        list(threads.map(press, [(item, person) for item in (first, second, third) for person in (ian, tess)]))
+        list(threads.map(complete_item, [(item, person) for item in (first, second, third) for person in (ian, tess)]))
     assert ItemCompletion.objects.count() == 3
     assert set(Item.objects.values_list("state", flat=True)) == {"done"}
 

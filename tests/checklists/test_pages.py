@@ -9,7 +9,7 @@ from apps.checklists import lifecycle
 from apps.checklists.models import ItemCompletion
 
 
-def test_the_incident_shows_its_checklists_with_one_form_for_all_buttons(browser_for, ian, incident, checklist, item):
+def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, incident, checklist, item):
     text = browser_for(ian).get(incident.get_absolute_url()).content.decode()
     assert "Data integrity" in text
     assert "0 of 3" in text
@@ -76,9 +76,10 @@ def test_api_returns_404_for_other_organisation(api_client_for, mallory, inciden
 
 def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for, ian, incident, item):
     lifecycle.close_from_tracker(item, result="done", closed_at=None, source="Linear", status="Done", url="")
-    assert "closed in the tracker" in browser_for(ian).get(incident.get_absolute_url()).content.decode()
+    assert "closed in the issue tracker" in browser_for(ian).get(incident.get_absolute_url()).content.decode()
     assert (
-        "Nobody has ticked it here" in browser_for(ian).get(reverse("checklists:item", args=[item.pk])).content.decode()
+        "closed automatically when the linked issue was closed"
+        in browser_for(ian).get(reverse("checklists:item", args=[item.pk])).content.decode()
     )
     browser_for(ian).post(reverse("checklists:create_tick"), {"tick": f"{item.pk}:undone"})
     item.refresh_from_db()

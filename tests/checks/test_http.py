@@ -10,14 +10,14 @@ from apps.checks.http import json_contains, run_check
 def test_path_is_checked_relative_to_public_url(environment):
     result = run_check(environment, {"path": "/projects/demo", "status": 200})
     assert (result.ok, result.status) == (True, 200)
-    assert result.message.startswith("/site/motion-mavericks/projects/demo answered 200 in ")
-    assert result.readings == (("done", "answered 200"),)
+    assert result.message.startswith("/site/motion-mavericks/projects/demo returned 200 ( ")
+    assert result.readings == (("done", "returned 200"),)
 
 
 def test_failure_reports_expected_and_actual_status(environment):
     result = run_check(environment, {"path": "/api/health", "status": 200})
     assert not result.ok
-    assert "answered 500, wanted 200" in result.message
+    assert "returned 500, expected 200" in result.message
 
 
 @pytest.mark.parametrize(
@@ -71,18 +71,18 @@ def test_absolute_url_is_subject_to_ssrf_guard(environment, monkeypatch, url):
     assert not result.ok
 
 
-def test_a_redirect_is_not_followed(environment, provider_simulators):
+def test_redirect_is_not_followed(environment, provider_simulators):
     provider_simulators.inject_fault("redirect", slug="site", reads=True)
     result = run_check(environment, {"path": "/projects/demo"})
     assert not result.ok
-    assert "answered 30" in result.message
+    assert "returned 30" in result.message
 
 
 def test_hanging_request_times_out(environment, provider_simulators, monkeypatch):
     provider_simulators.inject_fault("hang_before", slug="site", reads=True, seconds=30)
     result = run_check(environment, {"path": "/projects/demo"})
     assert (result.ok, result.unreadable) == (False, True)
-    assert "no whole answer came in time" in result.message
+    assert "the response timed out" in result.message
 
 
 def test_large_response_does_not_fail_status_check(environment, provider_simulators):

@@ -21,7 +21,7 @@ from tests.incidents.factories import IncidentFactory, create_live_deployment, c
 
 
 def create_rounds(environment, *failures, every=10, requests=10, ago=0):
-    """Create past probe rounds, the last one `ago` seconds ago."""
+    """Create one past probe round per entry in `failures`, `every` seconds apart, the last one `ago` seconds ago."""
     now = timezone.now()
     return ProbeRound.objects.bulk_create(
         ProbeRound(
@@ -42,7 +42,7 @@ def test_round_records_failures_latency_and_version(environment):
     assert (probe_round.requests, probe_round.version) == (20, "v2.31.0")
     assert 0 < probe_round.failures < 20
     assert probe_round.slowest_ms > 100
-    assert probe_round.detail == "/site/motion-mavericks/share/probe answered 500"
+    assert probe_round.detail == "/site/motion-mavericks/share/probe returned 500"
 
 
 def test_next_round_detects_recovery(environment, restore_good_release):
@@ -100,7 +100,7 @@ def test_query_count_is_independent_of_probe_count(environment):
         create_production_environment(
             environment.organisation, slug, public_url=environment.public_url, serving=environment.serving
         )
-    for _ in range(2):  # the second round believes what the first has seen
+    for _ in range(2):  # warm up: the second round confirms the first one's observation
         Probe.objects.update(next_at=timezone.now())
         run_due_probes()
     query_counts = []
@@ -115,10 +115,10 @@ def test_query_count_is_independent_of_probe_count(environment):
 @pytest.mark.parametrize(
     ("every", "ago", "expected_text"),
     [
-        (10, 0, "Every 10 s."),
-        (12, 5, "Every 10 s."),
-        (20, 0, "Every 20 s instead of every 10 s, because the workers do not keep up. "),
-        (10, 600, "Every 600 s instead of every 10 s, because the workers do not keep up. "),
+        (10, 0, "Every 10s."),
+        (12, 5, "Every 10s."),
+        (20, 0, "Every 20s instead of every 10s because the workers are overloaded. "),
+        (10, 600, "Every 600s instead of every 10s because the workers are overloaded. "),
     ],
 )
 def test_lagging_probe_reports_actual_interval(environment, every, ago, expected_text):
@@ -138,6 +138,7 @@ def test_error_series_is_downsampled(environment):
 
 
 def test_error_series_has_gap_without_measurements(environment):
+    # Each round has 10 requests, so 1 failure is 10% and 2 are 20%.
     create_rounds(environment, 1, 1, 1, ago=600)
     create_rounds(environment, 2, 2)
     values = [value for _, value in readings.get_error_rate_series(environment, timezone.now() - timedelta(minutes=15))]
@@ -145,6 +146,7 @@ def test_error_series_has_gap_without_measurements(environment):
 
 
 def test_metrics_compare_now_with_hour_before_release(environment):
+    # 90 healthy rounds, then 6 with 4 of 10 requests failing. Latency is 100 ms plus the failure count.
     create_rounds(environment, *([0] * 90 + [4] * 6), every=10)
     metrics = readings.get_chart_metrics(environment, before=timezone.now() - timedelta(seconds=65))
     assert (metrics.error_percent, metrics.baseline_error_percent, metrics.stale) == (40.0, 0.0, False)
@@ -191,10 +193,10 @@ def probe_due_now(environment):
 @pytest.mark.parametrize(
     ("failures", "requests", "ago", "state", "text"),
     [
-        ([0, 0], 20, 0, "in_order", "0 % of requests fail (limit 1 %)"),
-        ([0, 5], 20, 0, "broken", "25 % of requests fail (limit 1 %)"),
-        ([5, 0], 20, 0, "in_order", "0 % of requests fail (limit 1 %)"),
-        ([0, 0, 1, 0, 0, 0, 0], 1, 0, "broken", "1 of 6 requests failed (limit 1 %)"),
+        ([0, 0], 20, 0, "in_order", "0% error rate (threshold 1%)"),
+        ([0, 5], 20, 0, "broken", "25% error rate (threshold 1%)"),
+        ([5, 0], 20, 0, "in_order", "0% error rate (threshold 1%)"),
+        ([0, 0, 1, 0, 0, 0, 0], 1, 0, "broken", "1 of 6 requests failed (threshold 1%)"),
         ([0, 0], 20, 300, "unmeasured", ""),
         ([], 20, 0, "unmeasured", ""),
     ],
@@ -216,13 +218,14 @@ def test_dns_failure_counts_as_unmeasured(environment):
     environment.save(update_fields=["public_url"])
     probe_round = probe_environment(environment)
     assert (probe_round.requests, probe_round.failures) == (0, 0)
-    assert "could not be resolved" in probe_round.detail
+    assert "Could not resolve host" in probe_round.detail
     assert get_health(environment).state == "unmeasured"
 
 
 def test_rounds_of_previous_release_are_ignored(environment):
     create_rounds(environment, 1, 1, 0, every=15, requests=1)
     assert readings.get_chart_metrics(environment).error_percent == pytest.approx(66.7, abs=0.1)
+    # Only the last, successful round is newer than the release.
     environment.live_since = timezone.now() - timedelta(seconds=10)
     assert readings.get_chart_metrics(environment).error_percent == 0
     ((_, measured),) = readings.iter_measurements([environment], timezone.now())

@@ -9,7 +9,7 @@ from apps.deployments.models import Deployment
 from tests.incidents.factories import create_live_deployment
 
 
-def test_the_version_is_read_from_a_header_or_from_json(environment):
+def test_version_is_read_from_header_or_json(environment):
     assert fetch_version(environment).version == "v2.31.0"
     environment.serving = {"path": "/api/health", "json": "version"}
     assert fetch_version(environment).version == "v2.31.0"
@@ -57,5 +57,5 @@ def test_matches_by_reference_version_or_commit(observed, expected):
     )
 
 
-def test_an_empty_commit_matches_nothing():
+def test_empty_commit_matches_nothing():
     assert not matches_deployment("v1", Deployment(reference="dpl_1", version="v2", commit=""))

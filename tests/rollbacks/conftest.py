@@ -209,13 +209,13 @@ def stuck_rollback(scenario: Scenario) -> Rollback:
     return rollback
 
 
-def deploy_externally(stage: Scenario, version: str) -> None:
+def deploy_externally(scenario: Scenario, version: str) -> None:
     """Switch production to `version` directly at the provider, bypassing the portal."""
-    stage.outside.run_action("vercel", "move", project="prj_portal", deployment=get_deployment_id(stage, version))
-    stage.outside.advance(30)
+    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=get_deployment_id(scenario, version))
+    scenario.outside.advance(30)
 
 
-def get_deployment_id(stage: Scenario, version: str) -> str:
+def get_deployment_id(scenario: Scenario, version: str) -> str:
     """Return Vercel's deployment ID for a version."""
-    deployments = stage.outside.describe()["vercel"]["objects"]["deployments"]
+    deployments = scenario.outside.describe()["vercel"]["objects"]["deployments"]
     return str(next(deployment["id"] for deployment in deployments if deployment["version"] == version))

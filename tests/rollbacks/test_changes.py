@@ -31,8 +31,8 @@ FAILING_CHECK = "  - {name: Check, check: {path: /api/health, status: 299, withi
 FLAG_NAMES = ["new-share-links", "share-signing-v2"]
 
 
-def start(stage: Scenario, *steps: str) -> Rollback:
-    return stage.approve(stage.propose(HEADER + "".join(steps)))
+def start(scenario: Scenario, *steps: str) -> Rollback:
+    return scenario.approve(scenario.propose(HEADER + "".join(steps)))
 
 
 def effects(run: Rollback) -> dict[int, str]:
@@ -43,10 +43,10 @@ def logged_loss(run: Rollback) -> str:
     return serialize_log_row(get_log_queryset(Rollback.objects.all()).get(pk=run.pk))["data_loss"]
 
 
-def loss_metric(stage: Scenario) -> tuple[int, int]:
+def loss_metric(scenario: Scenario) -> tuple[int, int]:
     """Return the data loss metric for the incident as (runs with data loss, all runs)."""
-    day = stage.incident.declared_at.date()
-    selection = Selection(stage.organisation, FULL_VISIBILITY, day, day, incident=stage.incident.pk)
+    day = scenario.incident.declared_at.date()
+    selection = Selection(scenario.organisation, FULL_VISIBILITY, day, day, incident=scenario.incident.pk)
     loss_rate = aggregation.aggregate_metrics(selection)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
     assert sum(case.good for case in aggregation.select_cases(selection, LOSS_RATE)) == loss_rate.matching
     return loss_rate.matching, loss_rate.cases

@@ -24,14 +24,14 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 CLOCK_SKEW = timedelta(hours=3)
 
 
-def run_worker_with_skewed_clock(stage: Scenario) -> ClockMonitor:
+def run_worker_with_skewed_clock(scenario: Scenario) -> ClockMonitor:
     """Run one worker cycle while the host and Postgres clocks are ahead."""
     clock, future = ClockMonitor(), timezone.now() + CLOCK_SKEW
     with time_machine.travel(future), frozen_at(future):
         worker.write_heartbeat()
         clock.check()
         assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
-    stage.environment.refresh_from_db()
+    scenario.environment.refresh_from_db()
     return clock
 
 

@@ -47,18 +47,21 @@ steps:
 """
 
 
-def connect_providers(stage: Scenario, code: str, tracker: str) -> Scenario:
+def connect_providers(scenario: Scenario, code: str, tracker: str) -> Scenario:
     """Connect the code and tracker roles, possibly to the same provider, and return the scenario."""
     connections = {
-        slug: ConnectionFactory(organisation=stage.organisation, provider=slug, simulators=stage.outside)
+        slug: ConnectionFactory(organisation=scenario.organisation, provider=slug, simulators=scenario.outside)
         for slug in {code, tracker}
     }
     for role, slug in (("code", code), ("tracker", tracker)):
         EnvironmentConnection.objects.create(
-            organisation=stage.organisation, environment=stage.environment, role=role, connection=connections[slug]
+            organisation=scenario.organisation,
+            environment=scenario.environment,
+            role=role,
+            connection=connections[slug],
         )
-    stage.outside.update_settings(code, run_seconds=1)
-    return stage
+    scenario.outside.update_settings(code, run_seconds=1)
+    return scenario
 
 
 @pytest.fixture
@@ -88,9 +91,9 @@ def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
     return rollback
 
 
-def get_repository(stage: Scenario) -> dict[str, Any]:
+def get_repository(scenario: Scenario) -> dict[str, Any]:
     """Return the simulator's repository state."""
-    repository: dict[str, Any] = stage.outside.state("github")["repositories"][REPOSITORY]
+    repository: dict[str, Any] = scenario.outside.state("github")["repositories"][REPOSITORY]
     return repository
 
 

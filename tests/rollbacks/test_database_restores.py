@@ -45,10 +45,10 @@ steps:
 """
 
 
-def connect_database(stage: Scenario, slug: str) -> None:
-    connection = ConnectionFactory(organisation=stage.organisation, provider=slug, simulators=stage.outside)
+def connect_database(scenario: Scenario, slug: str) -> None:
+    connection = ConnectionFactory(organisation=scenario.organisation, provider=slug, simulators=scenario.outside)
     EnvironmentConnection.objects.create(
-        organisation=stage.organisation, environment=stage.environment, role="database", connection=connection
+        organisation=scenario.organisation, environment=scenario.environment, role="database", connection=connection
     )
 
 

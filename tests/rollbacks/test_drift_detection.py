@@ -25,9 +25,9 @@ def list_drift_messages(rollback: Rollback) -> list[str]:
     return list(events.values_list("text", flat=True))
 
 
-def change_production_externally(stage: Any) -> None:
-    stage.outside.run_action("vercel", "move", project="prj_portal", deployment=stage.bad.reference)
-    stage.outside.advance(30)
+def change_production_externally(scenario: Any) -> None:
+    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=scenario.bad.reference)
+    scenario.outside.advance(30)
 
 
 def test_unchanged_state_reports_no_drift(scenario: Any) -> None:

@@ -69,9 +69,9 @@ def test_flags_only_run_keeps_live_release(scenario: Scenario) -> None:
     assert not scenario.environment.pins.filter(lifted_at=None).exists(), "releases must not be blocked"
 
 
-def get_run_page(stage: Scenario, rollback: Any) -> str:
+def get_run_page(scenario: Scenario, rollback: Any) -> str:
     """Return the rollback's page as seen by an approver."""
-    return sign_in(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    return sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
 def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) -> None:
@@ -98,9 +98,9 @@ def test_redeploy_does_not_claim_to_serve_target(scenario: Scenario) -> None:
     assert "is back on" not in page
 
 
-def list_audit_comments(stage: Scenario) -> list[str]:
+def list_audit_comments(scenario: Scenario) -> list[str]:
     """Return the comment of each change in LaunchDarkly's audit log."""
-    return [entry["comment"] for entry in stage.outside.state("launchdarkly")["audit"]]
+    return [entry["comment"] for entry in scenario.outside.state("launchdarkly")["audit"]]
 
 
 def test_each_flag_is_changed_separately_with_incident_in_comment(scenario: Scenario) -> None:

@@ -20,14 +20,14 @@ from tests.rollbacks.test_two_person_rule import create_twin_environment, propos
 FROZEN_MESSAGE = "targets resources used by portal production, and portal production is frozen."
 
 
-def freeze_production(stage: Scenario, stops: str = "rollbacks") -> Freeze:
+def freeze_production(scenario: Scenario, stops: str = "rollbacks") -> Freeze:
     """Freeze production as rae."""
     return services.freeze(
-        stage.organisation,
-        by=stage.rae,
+        scenario.organisation,
+        by=scenario.rae,
         stops=stops,
         scope="environment",
-        environment=stage.environment,
+        environment=scenario.environment,
         reason="Data is being moved",
     )
 

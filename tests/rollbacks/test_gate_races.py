@@ -162,7 +162,7 @@ def test_concurrent_workers_create_one_approval_request(scenario: Scenario, tess
     assert ApprovalRequest.objects.filter(kind="rollback.step").count() == 2  # including the rejected one
 
 
-def _force_cancel(stage: Scenario, rollback: Rollback) -> None:
+def _force_cancel(scenario: Scenario, rollback: Rollback) -> None:
     """Cancel the run to free the environment for the next round."""
     with triggers_disabled("rollbacks_rollback") as cursor:
         cursor.execute("UPDATE rollbacks_rollback SET state = 'cancelled' WHERE id = %s", [rollback.pk])

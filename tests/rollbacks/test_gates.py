@@ -70,11 +70,11 @@ def is_awaiting_step_approval(rollback: Rollback) -> bool:
     return is_requested and Rollback.objects.filter(pk=rollback.pk, lease_owner="", wake_at=None).exists()
 
 
-def run_to_gate(stage: Scenario, text: str = GATED_PLAYBOOK) -> Rollback:
+def run_to_gate(scenario: Scenario, text: str = GATED_PLAYBOOK) -> Rollback:
     """Return a run that is waiting for approval of its second step."""
-    if not Person.objects.filter(organisation=stage.organisation, roles__slug="technical-lead").exists():
-        PersonFactory(organisation=stage.organisation, name="Step approver", roles=["technical-lead"])
-    return stage.run(stage.approve(stage.propose(text)), until=is_awaiting_step_approval)
+    if not Person.objects.filter(organisation=scenario.organisation, roles__slug="technical-lead").exists():
+        PersonFactory(organisation=scenario.organisation, name="Step approver", roles=["technical-lead"])
+    return scenario.run(scenario.approve(scenario.propose(text)), until=is_awaiting_step_approval)
 
 
 def get_step_approval_request(rollback: Rollback, position: int = 2) -> ApprovalRequest:

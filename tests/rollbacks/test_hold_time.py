@@ -80,10 +80,10 @@ def test_gives_up_when_too_little_time_remains_to_restart() -> None:
     assert not paused_progress.will_time_out(START, time_limit)
 
 
-def start_holding_run(stage: Scenario) -> Rollback:
+def start_holding_run(scenario: Scenario) -> Rollback:
     """Return a run whose first observation passed."""
-    deploy_externally(stage, "v2.30.4")
-    rollback = stage.approve(stage.propose(HOLD_PLAYBOOK))
+    deploy_externally(scenario, "v2.30.4")
+    rollback = scenario.approve(scenario.propose(HOLD_PLAYBOOK))
     loop.advance(rollback.pk)
     rollback.refresh_from_db()
     return rollback

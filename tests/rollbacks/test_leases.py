@@ -49,9 +49,9 @@ def set_expired_lease(rollback: Rollback, owner: str) -> None:
     Rollback.objects.filter(pk=rollback.pk).update(lease_owner=owner, lease_expires_at=Now() - timedelta(seconds=1))
 
 
-def start_leased_run(stage: Any, owner: str = "") -> LeasedRun:
+def start_leased_run(scenario: Any, owner: str = "") -> LeasedRun:
     """Return a started run, leased by this process or on behalf of `owner`."""
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     lease = leases.acquire(rollback.pk)
     assert lease
     leased_run = LeasedRun(replace(lease, owner=owner or lease.owner), leases.Heartbeat(lease))

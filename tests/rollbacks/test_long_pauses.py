@@ -33,13 +33,13 @@ def backdate_by_hours(rollback: Rollback, hours: float) -> Rollback:
     return Rollback.objects.get(pk=rollback.pk)
 
 
-def create_paused_run(stage: Scenario, *, after: int) -> Rollback:
+def create_paused_run(scenario: Scenario, *, after: int) -> Rollback:
     """Return an approved run that was paused after `after` steps."""
-    rollback = stage.approve(stage.propose(PLAYBOOK))
+    rollback = scenario.approve(scenario.propose(PLAYBOOK))
     if after:
-        stage.run(rollback, until=lambda run: run.steps.filter(state="succeeded").count() == after)
-    lifecycle.pause(rollback, by=stage.rae, reason="Look first")
-    assert stage.run(rollback).state == "paused"
+        scenario.run(rollback, until=lambda run: run.steps.filter(state="succeeded").count() == after)
+    lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
+    assert scenario.run(rollback).state == "paused"
     return rollback
 
 

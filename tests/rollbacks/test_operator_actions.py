@@ -82,8 +82,8 @@ def approve(approval_request: ApprovalRequest, person: Person) -> None:
     questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
 
 
-def count_slack_posts(stage: Scenario) -> int:
-    return len([entry for entry in stage.outside.journal("slack") if entry["effects"]])
+def count_slack_posts(scenario: Scenario) -> int:
+    return len([entry for entry in scenario.outside.journal("slack") if entry["effects"]])
 
 
 def test_retry_of_unverifiable_call_needs_second_approver(
@@ -143,8 +143,8 @@ def test_finished_run_voids_open_step_requests(scenario: Scenario) -> None:
     assert approval_request.state == "void"
 
 
-def approve_as_both(stage: Scenario, approval_request: ApprovalRequest) -> None:
-    for person in (stage.ava, stage.cleo):
+def approve_as_both(scenario: Scenario, approval_request: ApprovalRequest) -> None:
+    for person in (scenario.ava, scenario.cleo):
         approve(approval_request, person)
 
 

@@ -30,9 +30,9 @@ def approved_rollback(scenario: Scenario) -> Rollback:
     return rollback
 
 
-def run_and_get_states(stage: Scenario, rollback: Rollback) -> tuple[str, list[str]]:
+def run_and_get_states(scenario: Scenario, rollback: Rollback) -> tuple[str, list[str]]:
     """Run the rollback and return its state and the states of its steps."""
-    return stage.run(rollback).state, list(rollback.steps.values_list("state", flat=True))
+    return scenario.run(rollback).state, list(rollback.steps.values_list("state", flat=True))
 
 
 def test_unreachable_chat_does_not_block_rollback(

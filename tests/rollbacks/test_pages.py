@@ -311,8 +311,8 @@ def test_stakeholder_cannot_view_rollback(scenario: Scenario, pending_rollback: 
     assert sign_in(person).get(rollback_url(pending_rollback)).status_code == 403
 
 
-def _get_older_deployment_id(stage: Scenario) -> str:
-    deployments = stage.outside.describe()["vercel"]["objects"]["deployments"]
+def _get_older_deployment_id(scenario: Scenario) -> str:
+    deployments = scenario.outside.describe()["vercel"]["objects"]["deployments"]
     return next(deployment["id"] for deployment in deployments if deployment["version"] == "v2.29.1")
 
 

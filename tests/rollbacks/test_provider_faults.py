@@ -35,8 +35,8 @@ steps:
 """
 
 
-def list_effective_requests(stage: Any) -> list[Any]:
-    return [entry for entry in stage.outside.journal("vercel") if entry["effects"]]
+def list_effective_requests(scenario: Any) -> list[Any]:
+    return [entry for entry in scenario.outside.journal("vercel") if entry["effects"]]
 
 
 def list_attempt_states(rollback: Rollback) -> list[str]:

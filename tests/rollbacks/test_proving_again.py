@@ -71,12 +71,12 @@ def test_stage_passes_only_if_all_checks_pass_at_its_end(
     assert (verdict.next_check_at is not None and verdict.next_check_at > now) is (state == "asking")
 
 
-def create_finished_run(stage: Any) -> Rollback:
+def create_finished_run(scenario: Any) -> Rollback:
     """Return a succeeded run of FOLLOW_UP_PLAYBOOK, with the healthy release live."""
-    deploy_externally(stage, "v2.30.4")
-    rollback = stage.run(stage.approve(stage.propose(FOLLOW_UP_PLAYBOOK)))
-    requests.request_adoption(rollback, 1, by=stage.rae, reason="Done", evidence="Seen")
-    assert stage.run(rollback).state == "succeeded"
+    deploy_externally(scenario, "v2.30.4")
+    rollback = scenario.run(scenario.approve(scenario.propose(FOLLOW_UP_PLAYBOOK)))
+    requests.request_adoption(rollback, 1, by=scenario.rae, reason="Done", evidence="Seen")
+    assert scenario.run(rollback).state == "succeeded"
     return rollback
 
 

@@ -76,10 +76,10 @@ def derrimut(scenario: Scenario, greta: Person, helena: Person) -> Scenario:
     return scenario
 
 
-def propose(stage: Scenario, severity: str, text: str = DERRIMUT_PLAYBOOK) -> Rollback:
-    stage.incident.severity = severity
-    stage.incident.save(update_fields=["severity"])
-    return stage.propose(text)
+def propose(scenario: Scenario, severity: str, text: str = DERRIMUT_PLAYBOOK) -> Rollback:
+    scenario.incident.severity = severity
+    scenario.incident.save(update_fields=["severity"])
+    return scenario.propose(text)
 
 
 def get_plan_approvals(rollback: Rollback) -> dict[str, Any]:
@@ -92,25 +92,28 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
     restore_run = propose(derrimut, "P0", RESTORE_PLAYBOOK)
     at_p0 = derrimut.start(propose(derrimut, "P0"))
 
+    # P1: the team's rule is stricter than the playbook.
     assert [approver_slot.roles for approver_slot in at_p1.approval_request.slots.all()] == [["engineering-lead"]]
     assert get_plan_approvals(at_p1)["because"] == (
-        "Engineering Lead must approve: “P1 with the Engineering Lead” asks for it at P1, "
-        "and it is stricter than “Derrimut rollback, revision 1”."
+        "Engineering Lead must approve: required by “P1 with the Engineering Lead” at P1; this rule is "
+        "stricter than “Derrimut rollback, revision 1”."
     )
 
+    # A restore needs the CTO, even at P0.
     assert [approver_slot.roles for approver_slot in restore_run.approval_request.slots.all()] == [["cto"]]
     assert get_plan_approvals(restore_run)["because"].startswith(
-        "CTO must approve: “Restores” asks for it at any severity"
+        "CTO must approve: required by “Restores” at any severity"
     )
-    assert "it overrides “P0 starts at once”" in get_plan_approvals(restore_run)["because"]
+    assert "this rule overrides “P0 starts at once”" in get_plan_approvals(restore_run)["because"]
     assert (
         restore_run.approval_request.required_permission
         == get_plan_approvals(restore_run)["right"]
         == "approve_restores"
     )
 
+    # P0 without a restore starts immediately, and the approvers acknowledge it afterwards.
     assert (at_p0.state, at_p0.approval_request.slots.count()) == ("queued", 0)
-    assert get_plan_approvals(at_p0)["because"] == "No approval needed: “P0 starts at once” says so at P0."
+    assert get_plan_approvals(at_p0)["because"] == "No approval needed: allowed by “P0 starts at once” at P0."
     acknowledgements = PendingAcknowledgement.objects.filter(approval_request=at_p0.approval_request).order_by(
         "person__name"
     )
@@ -135,19 +138,22 @@ def test_privacy_risk_found_later_adds_security_approver(derrimut: Scenario, hel
         ["engineering-lead"],
         ["security-specialist"],
     ]
-    assert "Security Specialist as well (“Personal data and compliance”)" in get_plan_approvals(new_rollback)["because"]
+    assert (
+        "“Personal data and compliance” also requires Security Specialist"
+        in get_plan_approvals(new_rollback)["because"]
+    )
 
 
 def test_pages_and_api_explain_required_approvers(derrimut: Scenario, helena: Person) -> None:
     rollback = propose(derrimut, "P0", RESTORE_PLAYBOOK)
     page = sign_in(helena).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "“Restores” asks for it at any severity" in page
+    assert "required by “Restores” at any severity" in page
     form_response = sign_in(derrimut.rae).get(
         f"/rollbacks/new/?incident={derrimut.incident.pk}&playbook=derrimut-restore"
     )
-    assert "“Restores” asks for it at any severity" in form_response.content.decode()
+    assert "required by “Restores” at any severity" in form_response.content.decode()
     plan = make_api_client(helena).get(f"/api/v1/rollbacks/{rollback.pk}/plan").json()
-    assert "“Restores” asks for it at any severity" in json.dumps(plan, ensure_ascii=False)
+    assert "required by “Restores” at any severity" in json.dumps(plan, ensure_ascii=False)
 
 
 def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenario, greta: Person) -> None:
@@ -171,7 +177,7 @@ def test_rule_change_during_planning_rejects_proposal(derrimut: Scenario) -> Non
         derrimut.incident, by=derrimut.rae, revision=revision, target=derrimut.good, inputs={}
     )
     rule = create_rule(derrimut.organisation, by=SYSTEM, rule_input={"name": "Two", "all_of": ["founder", "cto"]})
-    with pytest.raises(questions.StaleRequestError, match="changed at this moment"):
+    with pytest.raises(questions.StaleRequestError, match="approval rule changed"):
         proposals.propose(proposal_input, draft)
     assert not Rollback.objects.exists()
     retire_rule(rule, by=SYSTEM)
@@ -182,9 +188,9 @@ def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenar
     rollback = propose(derrimut, "P2")
     assert approval_rules.withdraw_outdated() == 0
     incidents.change_severity(derrimut.incident, by=derrimut.rae, severity="P3", reason="Only a few see it")
-    assert approval_rules.withdraw_outdated() == 0, "the same people must approve at P3"
+    assert approval_rules.withdraw_outdated() == 0, "P2 and P3 require the same approvers"
     incidents.change_severity(derrimut.incident, by=derrimut.rae, severity="P0", reason="Nothing works")
-    with pytest.raises(questions.StaleRequestError, match="is P0 now, so who must approve has changed"):
+    with pytest.raises(questions.StaleRequestError, match="is now P0, so the required approvers have changed"):
         lifecycle.vote(rollback, by=greta, decision="approve", plan_hash=rollback.plan_hash)
     assert approval_rules.withdraw_outdated() == 1
     assert approval_rules.withdraw_outdated() == 0
@@ -201,19 +207,20 @@ def test_step_requests_follow_approval_rules(scenario: Scenario, stuck_rollback:
         rule_input={"name": "The founder decides", "kinds": ["rollback.adopt", "rollback.skip"], "all_of": ["founder"]},
     )
     adopt_request = requests.request_adoption(
-        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+        stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard"
     )
     assert [approver_slot.roles for approver_slot in adopt_request.slots.all()] == [["founder"]]
-    assert adopt_request.rule["because"].startswith("Founder must approve: “The founder decides” asks for it")
-    skip_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Moved by hand")
+    assert adopt_request.rule["because"].startswith("Founder must approve: required by “The founder decides”")
+    skip_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Moved manually")
+    # Skipping changes the plan, so it also needs the plan's original approvers.
     assert [approver_slot.roles for approver_slot in skip_request.slots.all()] == [["founder"], ["client-success-lead"]]
-    change_rule(rule, by=SYSTEM, rule_input={"name": "Nobody", "kinds": ["rollback.adopt", "rollback.skip"]})
+    change_rule(rule, by=SYSTEM, rule_input={"name": "No approvers", "kinds": ["rollback.adopt", "rollback.skip"]})
     adopt_request.refresh_from_db()
     assert adopt_request.state == "void"
     new_request = requests.request_adoption(
-        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+        stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard"
     )
-    assert new_request.slots.count() == 1, "a rule that asks nobody does not do away with the second person"
+    assert new_request.slots.count() == 1, "a second user must approve even if the rule requires no one"
     assert new_request.required_permission == "operate"
 
 
@@ -222,15 +229,17 @@ def test_proposal_is_rejected_without_eligible_approver(scenario: Scenario) -> N
     with pytest.raises(ApplicationError) as exc_info:
         propose(scenario, "P1")
     assert exc_info.value.message.startswith(
-        "Nothing was proposed, because nobody could approve it. Engineering Lead or CTO must approve this, and nobody "
-        "has that role. Ada Admin can give such a role under People, for example to "
+        "The proposal was not created because no one could approve it. Engineering Lead or CTO must approve "
+        "this request, but no one has that role. Ada Admin can assign the role on the Users page, for "
+        "example to "
     )
 
 
 def test_proposal_is_rejected_if_required_role_cannot_approve_restores(derrimut: Scenario) -> None:
     text = RESTORE_PLAYBOOK.replace("any_of: [engineering-lead, cto]", "all_of: [cto, founder]")
     with pytest.raises(
-        ApplicationError, match="Founder must approve this, but may not approve a restore in production here"
+        ApplicationError,
+        match="Founder must approve this request but does not have permission to approve a restore in production here",
     ):
         propose(derrimut, "P1", text)
     assert not Rollback.objects.exists()
@@ -241,12 +250,12 @@ def test_proposal_is_rejected_if_step_has_no_eligible_approver(scenario: Scenari
     text = DERRIMUT_PLAYBOOK.replace("any_of: [engineering-lead, cto]", "all_of: [founder]").replace(
         'deployment: "{target.reference}"}}', step
     )
-    with pytest.raises(ApplicationError, match="Step 1, Put the previous version back: Technical Lead must"):
+    with pytest.raises(ApplicationError, match=r"Step 1 \(Put the previous version back\): Technical Lead must"):
         scenario.propose(text)
 
 
 @pytest.mark.parametrize(("command", "roles"), [("psql shop < shop.sql", [["cto"]]), ("pg_dump shop > shop.sql", [])])
-def test_an_imported_restore_needs_the_cto_even_at_p0(derrimut: Scenario, command: str, roles: list[list[str]]) -> None:
+def test_imported_restore_needs_cto_even_at_p0(derrimut: Scenario, command: str, roles: list[list[str]]) -> None:
     runbook = f"# Shop\n\n1. Stop the shop.\n2. Run this:\n\n   ```bash\n   {command}\n   ```\n\n3. Start the shop.\n"
     (draft,) = import_document(runbook.encode()).drafts
     rollback = propose(derrimut, "P0", to_yaml(draft))

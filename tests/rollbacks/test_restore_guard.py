@@ -125,7 +125,7 @@ def test_active_run_needs_operator_after_restore(scenario: Any) -> None:
     assert guard_creates_freeze()
     rollback.refresh_from_db()
     assert rollback.state == "needs_operator"
-    assert "Compare the providers" in rollback.reason
+    assert "Compare its data with your providers" in rollback.reason
 
 
 def test_run_resumed_during_restore_freeze_does_not_need_operator(

@@ -40,10 +40,10 @@ def theo(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 
 
-def connect_database(stage: Scenario, provider: str) -> None:
-    connection = ConnectionFactory(organisation=stage.organisation, simulators=stage.outside, provider=provider)
+def connect_database(scenario: Scenario, provider: str) -> None:
+    connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider=provider)
     EnvironmentConnection.objects.create(
-        organisation=stage.organisation, environment=stage.environment, role="database", connection=connection
+        organisation=scenario.organisation, environment=scenario.environment, role="database", connection=connection
     )
 
 

@@ -39,12 +39,13 @@ def count_rows() -> list[int]:
     return [*(model.objects.count() for model in models), cache_rows]
 
 
-def deliver_webhook(stage: Scenario) -> bool:
+def deliver_webhook(scenario: Scenario) -> bool:
     """Deliver the same webhook again and return True if it was accepted as new."""
-    return receive_from_socket(stage.environment.connections.get(role="hosting").connection, b'{"id": "one"}').is_new
+    return receive_from_socket(scenario.environment.connections.get(role="hosting").connection, b'{"id": "one"}').is_new
 
 
 def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
+    # Create a row in every table that has a retention period.
     sign_in(scenario.rae)
     run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
     url, body = f"/api/v1/incidents/{scenario.incident.pk}/notes", {"text": "Look"}
@@ -52,7 +53,7 @@ def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
     deliver_webhook(scenario)
     probe_environment(scenario.environment)
     scope, now = {"organisation": scenario.organisation, "environment": scenario.environment}, timezone.now()
-    RowCount.objects.create(**scope, query_key="Nobody asks it any more", counted_at=now, next_at=now)
+    RowCount.objects.create(**scope, query_key="Obsolete query", counted_at=now, next_at=now)
     cache.set("tries", 3, 60)
     delete_expired()
     initial_counts = count_rows()
@@ -62,6 +63,7 @@ def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
         delete_expired()
     assert count_rows() == initial_counts
 
+    # Once the Postgres clock passes the retention period, the rows go but the run's history stays.
     with frozen_at(timezone.now() + PAST_RETENTION):
         delete_expired()
     assert count_rows() == [0] * len(initial_counts)
@@ -72,6 +74,7 @@ def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
 
 def test_webhook_is_deduplicated_after_payload_is_deleted(scenario: Scenario) -> None:
     assert deliver_webhook(scenario)
+    # The payload has expired by now, but the delivery ID is kept for 400 days.
     with frozen_at(timezone.now() + timedelta(days=399)):
         delete_expired()
     assert not Receipt.objects.exists()
@@ -97,7 +100,7 @@ def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -
 
 @pytest.mark.parametrize(
     ("setting", "expected_error"),
-    [("webhooks=3", "names are sessions, counted-tries"), ("deliveries=1", "The least is 7")],
+    [("webhooks=3", "Valid names: sessions, counted-tries"), ("deliveries=1", "the minimum is 7")],
 )
 def test_invalid_retention_setting_is_rejected(settings: Any, setting: str, expected_error: str) -> None:
     settings.KEEP_DAYS = [setting]

@@ -73,18 +73,18 @@ def intermediate_release(scenario: Scenario) -> Deployment:
     )
 
 
-def post_proposal(stage: Scenario, **body: str) -> Any:
-    url = f"/api/v1/incidents/{stage.incident.pk}/rollbacks"
+def post_proposal(scenario: Scenario, **body: str) -> Any:
+    url = f"/api/v1/incidents/{scenario.incident.pk}/rollbacks"
     payload = {"playbook": "only-hosting", **body}
-    return make_api_client(stage.rae).post(url, payload, content_type="application/json")
+    return make_api_client(scenario.rae).post(url, payload, content_type="application/json")
 
 
-def get_form_html(stage: Scenario, kind: str = "rollback") -> str:
-    return compact_html(sign_in(stage.rae).get(f"/rollbacks/new/?incident={stage.incident.pk}&kind={kind}"))
+def get_form_html(scenario: Scenario, kind: str = "rollback") -> str:
+    return compact_html(sign_in(scenario.rae).get(f"/rollbacks/new/?incident={scenario.incident.pk}&kind={kind}"))
 
 
-def list_preselected_targets(stage: Scenario, kind: str = "rollback") -> list[str]:
-    return re.findall(r'name="target"\s+value="([^"]+)"\s+required\s+checked', get_form_html(stage, kind))
+def list_preselected_targets(scenario: Scenario, kind: str = "rollback") -> list[str]:
+    return re.findall(r'name="target"\s+value="([^"]+)"\s+required\s+checked', get_form_html(scenario, kind))
 
 
 def test_form_api_and_pages_skip_rolled_back_release(older_release: Deployment, after_rollback: Scenario) -> None:
@@ -119,7 +119,7 @@ def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_r
     assert response.status_code == 201
     page = sign_in(after_rollback.ava).get(f"/rollbacks/{response.json()['id']}/").content.decode()
     assert ROLLED_BACK_MESSAGE in page
-    assert "It is chosen all the same: Only v2.30.4 has the new login" in page
+    assert "Reason for selecting it: Only v2.30.4 has the new login" in page
 
 
 def test_release_is_target_again_after_being_marked_good(older_release: Deployment, after_rollback: Scenario) -> None:
@@ -145,7 +145,7 @@ def test_intermediate_release_also_counts_as_rolled_back(
 def test_roll_forward_does_not_preselect_rolled_back_release(after_rollback: Scenario) -> None:
     after_rollback.publish(FORWARD_PLAYBOOK)
     assert list_preselected_targets(after_rollback, "forward") == []
-    assert "It was rolled back by RB-1 because of INC-1 on" in get_form_html(after_rollback, "forward")
+    assert "Rolled back by RB-1 because of INC-1 on" in get_form_html(after_rollback, "forward")
     error_response = post_proposal(after_rollback, playbook="forward-again")
     assert (error_response.status_code, error_response.json()["field"]) == (422, "target")
 
@@ -157,10 +157,11 @@ def test_deploy_gate_blocks_other_releases_during_roll_forward(after_rollback: S
     def get_block_reasons(version: str) -> str:
         return " ".join(evaluate_gate(service, after_rollback.environment, version).reasons)
 
-    assert "brings a fix" not in get_block_reasons("v2.32.0")
+    assert "deploying a fix" not in get_block_reasons("v2.32.0")
     run = after_rollback.approve(run)
-    assert f"{run.reference} brings a fix into portal production since " in get_block_reasons("v2.32.0")
-    assert "brings a fix" not in get_block_reasons(after_rollback.bad.version)
-    assert "brings a fix" not in get_block_reasons(after_rollback.bad.version.removeprefix("v"))
+    assert f"{run.reference} has been deploying a fix to portal production since " in get_block_reasons("v2.32.0")
+    # The run's own target is allowed, with or without the "v" prefix.
+    assert "deploying a fix" not in get_block_reasons(after_rollback.bad.version)
+    assert "deploying a fix" not in get_block_reasons(after_rollback.bad.version.removeprefix("v"))
     assert after_rollback.run(run).state == "succeeded"
-    assert "brings a fix" not in get_block_reasons("v2.32.0")
+    assert "deploying a fix" not in get_block_reasons("v2.32.0")

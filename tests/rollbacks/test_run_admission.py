@@ -12,8 +12,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.test_flags import FLAGS_ONLY
 
 MONITORING_PLAYBOOK = (
-    ONLY_HOSTING
-    + "  - {name: It goes on answering, check: {path: /api/health, holds_minutes: 15, within_seconds: 600}}\n"
+    ONLY_HOSTING + "  - {name: Stays healthy, check: {path: /api/health, holds_minutes: 15, within_seconds: 600}}\n"
 )
 
 
@@ -25,7 +24,10 @@ def test_monitoring_only_run_is_superseded_and_reports_progress(scenario: Scenar
     assert scenario.run(next_run).state == "succeeded"
     monitoring_run.refresh_from_db()
     assert monitoring_run.state == "superseded"
-    assert f"{next_run.reference} began while it watched. “It goes on answering” had held for" in monitoring_run.reason
+    assert (
+        f"{next_run.reference} started before monitoring finished. “Stays healthy” had been passing for"
+        in monitoring_run.reason
+    )
     assert [step.state for step in monitoring_run.steps.all()] == ["succeeded", "skipped"]
 
 
@@ -48,9 +50,10 @@ def test_queued_runs_wait_in_order_and_stale_plan_is_cancelled(scenario: Scenari
     loop.advance(second_run.pk)
     second_run.refresh_from_db()
     assert (second_run.state, third_run.state) == ("queued", "queued")
+    # The second run changes production, which invalidates the third run's plan.
     assert [scenario.run(run).state for run in (first_run, second_run, third_run)] == [
         "succeeded",
         "succeeded",
         "cancelled",
     ]
-    assert "Production has changed while it waited. Nothing was changed by this run." in third_run.reason
+    assert "Production changed while this run was queued. Nothing was changed by this run." in third_run.reason

@@ -63,8 +63,8 @@ steps: [{name: Look at it, human: Look.}]
 @pytest.mark.parametrize(
     ("step_fallback", "playbook_fallback", "reason"),
     [
-        ("if_it_fails: disaster-recovery", "", "Step 1 has not worked"),
-        ("", "if_it_fails: disaster-recovery", "This run has not worked"),
+        ("if_it_fails: disaster-recovery", "", "Step 1 failed"),
+        ("", "if_it_fails: disaster-recovery", "This run failed"),
         ("if_it_fails: there-is-none", "", None),
     ],
 )
@@ -85,6 +85,7 @@ def test_page_and_api_offer_fallback_playbook_after_failure(
     browser = sign_in(scenario.rae)
     assert "Propose Disaster recovery" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Propose Disaster recovery" in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    # The proposal form is prefilled with the failed run's inputs and its failure reason.
     form = browser.get(fallback["html_url"]).context
     assert (form["incident"], form["selected_playbook"][0].slug) == (scenario.incident, "disaster-recovery")
     prefilled_inputs = {input_field["spec"].name: input_field["value"] for input_field in form["inputs"]}
@@ -92,19 +93,19 @@ def test_page_and_api_offer_fallback_playbook_after_failure(
 
 
 def test_checklists_open_before_during_and_after_run(scenario: Any) -> None:
-    def titles() -> list[str]:
+    def list_checklist_titles() -> list[str]:
         return list(Checklist.objects.order_by("position").values_list("title", flat=True))
 
     rollback = scenario.propose(FAILING_PLAYBOOK % ("", ""))
-    assert titles() == ["Before it starts"]
+    assert list_checklist_titles() == ["Before it starts"]
     scenario.approve(rollback)
-    assert titles() == ["Before it starts", "Meanwhile"]
+    assert list_checklist_titles() == ["Before it starts", "Meanwhile"]
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     scenario.run(rollback)
-    follow_up_items = Checklist.objects.get(title="Write it down").items.all()
+    follow_up_items = Checklist.objects.get(title="Post-rollback checklist").items.all()
     assert [(item.text, item.role) for item in follow_up_items] == [
         ("The change log", ""),
-        ("Review the playbook “Shop rollback”, revision 1: what was missing or wrong?", "client-success-lead"),
+        ("Review revision 1 of the playbook “Shop rollback” for gaps and errors.", "client-success-lead"),
     ]
 
 

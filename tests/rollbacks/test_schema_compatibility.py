@@ -32,35 +32,41 @@ IRREVERSIBLE_DESTRUCTIVE = AppliedMigration("0043", "v2", "destructive", reversi
 @pytest.mark.parametrize(
     ("migrations", "steps", "fit", "is_met", "expected_reason"),
     [
-        ((), (), "safe", True, "No migration has run since v1"),
-        ((ADDITIVE,), (), "safe", True, "v1 fits today's database. The migration since then only adds."),
+        ((), (), "safe", True, "v1 is compatible with the current database. No migrations have run"),
+        (
+            (ADDITIVE,),
+            (),
+            "safe",
+            True,
+            "v1 is compatible with the current database. The only newer migration is additive.",
+        ),
         (
             (ADDITIVE, REVERSIBLE_DESTRUCTIVE),
             (),
             "needs_database_step",
             False,
-            "v1 does not fit migration 0042. It can be undone",
+            "v1 is incompatible with migration 0042. The schema change is reversible",
         ),
         (
             (ADDITIVE, REVERSIBLE_DESTRUCTIVE),
             (3,),
             "needs_database_step",
             True,
-            "v1 does not fit migration 0042; step 3 of this plan changes",
+            "v1 is incompatible with migration 0042, but step 3 of this plan also changes",
         ),
         (
             (ADDITIVE, REVERSIBLE_DESTRUCTIVE, IRREVERSIBLE_DESTRUCTIVE),
             (),
             "blocked",
             False,
-            "v1 does not fit migrations 0042 and 0043, and that cannot",
+            "v1 is incompatible with migrations 0042 and 0043. The schema change is irreversible.",
         ),
         (
             (IRREVERSIBLE_DESTRUCTIVE,),
             (1, 2),
             "blocked",
             True,
-            "v1 does not fit migration 0043; steps 1 and 2 of this plan change",
+            "v1 is incompatible with migration 0043, but steps 1 and 2 of this plan also change",
         ),
     ],
 )
@@ -84,11 +90,13 @@ def test_migrations_of_all_releases_since_target_count(db: None) -> None:
     live = create_release("v3", 6)
     unreleased = create_release("v4", 5, "4")
     type(unreleased).objects.filter(pk=unreleased.pk).update(served_at=None)  # built but never live
+    # Migration 2 is already part of the target, and migration 4 has never run.
     assert [migration.id for migration in list_migrations_since(target, live)] == ["3"]
     assert {
         pk: [migration.id for migration in migrations]
         for pk, migrations in map_migrations_since([oldest, target], live).items()
     } == {oldest.pk: ["3", "2"], target.pk: ["3"]}
+    # Once v4 has been live, its migration counts too.
     type(unreleased).objects.filter(pk=unreleased.pk).update(served_at=unreleased.deployed_at + timedelta(minutes=1))
     assert [(migration.id, migration.version) for migration in list_migrations_since(target, live)] == [
         ("4", "v4"),
@@ -109,9 +117,11 @@ def test_plan_includes_losses_of_intermediate_releases(scenario: Any) -> None:
     DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=99, losses=["Long gone"])
     rollback = scenario.propose()
     plan = json.loads(bytes(rollback.plan.canonical))
-    assert plan["steps"][0]["parts"] == ["new-share-links", "share-signing-v2"], "an older one's may be gone by now"
+    assert plan["steps"][0]["parts"] == ["new-share-links", "share-signing-v2"], (
+        "only the live release's flags are turned off"
+    )
     assert plan["losses"] == ["Comments on milestones are hidden"] == rollback.approval_request.losses
-    assert any("SHARE_SIGNING_KEY_ID stays as it is now" in line for line in plan["stays"])
+    assert any("SHARE_SIGNING_KEY_ID keeps its current value" in line for line in plan["stays"])
 
 
 def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) -> None:
@@ -120,35 +130,38 @@ def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) 
     )
     rollback = scenario.propose(ONLY_HOSTING)
     plan = json.loads(bytes(rollback.plan.canonical))
-    loss = "v2.30.4 may fail on today's database, which stays on migration 0042"
+    loss = "v2.30.4 may fail against the current database, which still has migration 0042 applied"
     assert (plan["schema"]["fit"], plan["schema"]["met"], plan["losses"], plan["confirm"]) == (
         "blocked",
         False,
         [loss],
         "portal",
     )
+    # Approvers must accept the risk.
     with pytest.raises(ApplicationError):
         lifecycle.vote(rollback, by=scenario.ava, decision="approve", plan_hash=rollback.plan_hash, confirm="portal")
     assert scenario.approve(rollback).state == "queued"
 
+    # If no approval is required, the requester must accept it instead.
     no_approval_playbook = ONLY_HOSTING.replace("only-hosting", "alone").replace("[founder, client-success-lead]", "[]")
     revision = scenario.publish(no_approval_playbook)
-    no_approval_rule = {"name": "Nobody is asked", "kinds": ["rollback.start"], "procedures": ["alone"]}
+    no_approval_rule = {"name": "No approval", "kinds": ["rollback.start"], "procedures": ["alone"]}
     create_rule(scenario.organisation, by=SYSTEM, rule_input=no_approval_rule)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The other way")
     scenario.run(rollback)
     prepared = proposals.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
     self_started = proposals.propose(*prepared)
-    with pytest.raises(InvalidInputError, match="First accept this loss"):
+    with pytest.raises(InvalidInputError, match="Accept this data loss first"):
         lifecycle.vote(
             self_started, by=scenario.rae, decision="approve", plan_hash=self_started.plan_hash, confirm="portal"
         )
     assert scenario.start(self_started).state == "queued"
-    assert Event.objects.get(kind="rollback.loss_accepted").text == f"Rae accepted by name: {loss}"
+    assert Event.objects.get(kind="rollback.loss_accepted").text == f"Rae accepted data loss: {loss}"
 
 
 def test_compensating_migration_is_tracked_when_tracker_is_connected(scenario: Any) -> None:
     type(scenario.bad).objects.filter(pk=scenario.bad.pk).update(
+        # The braces check that the ID is not treated as a placeholder.
         migrations=[{"id": "0042_{x}", "kind": "destructive", "reversible": False, "down": ""}]
     )
     assert len(json.loads(bytes(scenario.propose(ONLY_HOSTING).plan.canonical))["steps"]) == 1
@@ -159,11 +172,9 @@ def test_compensating_migration_is_tracked_when_tracker_is_connected(scenario: A
     scenario.incident.refresh_from_db()
     rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING.replace("only-hosting", "again"))))
     assert rollback.state == "succeeded"
-    assert rollback.steps.get(position=2).name == "Track the compensating migration"
+    assert rollback.steps.get(position=2).name == "Create an issue for the compensating migration"
     assert [effect["kind"] for effect in scenario.outside.effects("linear")] == ["issue"]
-    assert "0042_{x} of v2.31.0 removes or changes what older code reads" in json.dumps(
-        scenario.outside.state("linear")
-    )
+    assert "0042_{x} from v2.31.0 is a breaking change for older code" in json.dumps(scenario.outside.state("linear"))
 
 
 def test_plan_without_migrations_omits_schema_key_to_keep_hash_stable(scenario: Any) -> None:

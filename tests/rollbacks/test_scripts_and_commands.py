@@ -91,9 +91,9 @@ steps:
 """
 
 
-def attach_connection(stage: Scenario, role: str, connection: Connection) -> None:
+def attach_connection(scenario: Scenario, role: str, connection: Connection) -> None:
     EnvironmentConnection.objects.create(
-        organisation=stage.organisation, environment=stage.environment, role=role, connection=connection
+        organisation=scenario.organisation, environment=scenario.environment, role=role, connection=connection
     )
 
 
@@ -103,9 +103,9 @@ def theo(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 
 
-def approve_as_cto(stage: Scenario, rollback: Rollback) -> Rollback:
+def approve_as_cto(scenario: Scenario, rollback: Rollback) -> Rollback:
     """Approve the plan as the CTO, accepting all losses."""
-    theo = Person.objects.get(organisation=stage.organisation, name="Theo")
+    theo = Person.objects.get(organisation=scenario.organisation, name="Theo")
     approval_request = rollback.approval_request
     lifecycle.vote(
         rollback,
@@ -159,7 +159,7 @@ def test_script_runs_after_table_copy_and_is_verified(
     rollback = scenario.propose(SQL_PLAYBOOK)
     preview = json.loads(bytes(rollback.plan.canonical))["steps"][1]["airlock"][""]
     assert "1 × UPDATE" in preview["loses"]
-    assert "the script does not run without it" in preview["safety_copy"]
+    assert "The script does not run without that copy" in preview["safety_copy"]
     rollback = scenario.run(approve_as_cto(scenario, rollback))
     assert rollback.state == "succeeded", list_step_results(rollback)
     assert count_lost_orders(scratch_db) == 0
@@ -189,7 +189,7 @@ def test_script_cannot_be_planned_while_scripts_are_disabled(
     scenario: Scenario, db_relay: Relay, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("SQL_SCRIPTS")
-    with pytest.raises(InvalidInputError, match="switched off in this installation"):
+    with pytest.raises(InvalidInputError, match="SQL scripts are disabled"):
         scenario.propose(SQL_PLAYBOOK)
 
 
@@ -202,6 +202,7 @@ def test_rows_are_counted_before_first_change_and_compared_afterwards(
     rollback = scenario.run(approve_as_cto(scenario, scenario.propose(text)))
     assert rollback.state == state, list_step_results(rollback)
     events = Event.objects.for_incident(rollback.incident_id)
+    # The table starts with five orders, and the playbook deletes one.
     assert events.get(kind="rollback.rows_counted").details["counts"] == {"orders": 5, "lost": 2}
     expected_counts = {
         "name": "orders",
@@ -219,7 +220,7 @@ def test_rows_are_counted_before_first_change_and_compared_afterwards(
     if state == "failed":
         assert "orders: 1 row is missing (5 before the run, 4 now)." in rollback.reason
     else:  # no pre-release count, so a manual comparison is still needed
-        assert "not with before the release" in step_event.details["message"]
+        assert "No counts from before the release are available" in step_event.details["message"]
         assert Item.objects.filter(text="Compare the orders").exists()
     page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
     assert '<td class="num">5</td><td class="num">4</td><td class="num wide-only">-1</td><td class="num">1</td>' in page
@@ -232,17 +233,18 @@ def test_rows_deleted_by_bad_release_count_as_missing(
     attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
     text = ROW_COUNT_PLAYBOOK.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
     scenario.publish(text)
+    # Count five orders before the release. The release then deletes one, and the playbook deletes another.
     assert (row_count_baselines.run_due_counts(), row_count_baselines.run_due_counts()) == (1, 0)
     Deployment.objects.filter(pk=scenario.bad.pk).update(deployed_at=database_now())
     scratch_db.execute("DELETE FROM orders WHERE id = 2")
     rollback = scenario.run(approve_as_cto(scenario, scenario.propose(text)))
     assert rollback.state == state, list_step_results(rollback)
     if state == "failed":
-        assert "orders: 2 rows are missing since before the release (5 then, 3 now)." in rollback.reason
+        assert "orders: 2 rows are missing since the release (5 before, 3 now)." in rollback.reason
     else:  # the run compared them, so no manual comparison is needed
         assert [item.text for item in Item.objects.filter(checklist__title="Afterwards")] == ["Look around"]
     page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
-    assert "Before the release" in page
+    assert '<th scope="col" class="num">Before release</th>' in page
 
 
 def test_pre_release_counts_are_read_from_database_history(
@@ -252,31 +254,35 @@ def test_pre_release_counts_are_read_from_database_history(
     connection.settings = {**connection.settings, "history_host": "127.0.0.1"}
     connection.save()
     attach_connection(scenario, "data", connection)
+    # The history has six orders, the live table has five, and the playbook deletes one.
     with scratch_database(f"{DATABASE_NAME}_past") as history_db:
         reset_orders(history_db)
         history_db.execute("INSERT INTO orders VALUES (6, 'open', '')")
         db_relay.past = f"{DATABASE_NAME}_past"
         rollback = scenario.run(approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK)))
     assert rollback.state == "failed", list_step_results(rollback)
-    assert "orders: 2 rows are missing since before the release (6 then, 4 now)." in rollback.reason
+    assert "orders: 2 rows are missing since the release (6 before, 4 now)." in rollback.reason
 
 
 def test_failed_row_count_allows_change_and_needs_manual_comparison(
     scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
 ) -> None:
     attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
+    # The table "bills" does not exist, so it cannot be counted.
     rollback = scenario.run(
         approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK.replace("[orders]", "[bills]")))
     )
     assert rollback.state == "needs_operator"
-    assert "could not be counted before the run" in rollback.reason
+    assert "Could not record row counts before the run" in rollback.reason
     assert scratch_db.execute("SELECT count(*) FROM orders").fetchone() == (4,)
 
 
 def test_manual_comparison_is_required_without_data_connection(scenario: Scenario, db_relay: Relay) -> None:
     rollback = scenario.run(approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK)))
     assert rollback.state == "succeeded", list_step_results(rollback)
-    assert json.loads(bytes(rollback.plan.canonical))["left_out"][0]["because"] == "no data connection is there"
+    assert (
+        json.loads(bytes(rollback.plan.canonical))["left_out"][0]["because"] == "the environment has no data connection"
+    )
     assert Item.objects.filter(text="Compare the orders").exists()
 
 
@@ -318,7 +324,7 @@ def test_allowed_command_is_approved_run_and_verified(
 # --- Convex ----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("export_response", ["heard", "lost"])
+@pytest.mark.parametrize("export_response", ["received", "lost"])
 def test_convex_restore_takes_one_fresh_snapshot(scenario: Scenario, export_response: str) -> None:
     scenario.outside.update_settings("convex", export_seconds=0.2, import_seconds=0.2, deploy_seconds=0.2)
     if export_response == "lost":
@@ -332,6 +338,7 @@ def test_convex_restore_takes_one_fresh_snapshot(scenario: Scenario, export_resp
     rollback = scenario.run(approve_as_cto(scenario, rollback))
     assert rollback.state == "succeeded", list_step_results(rollback)
     convex_state = scenario.outside.run_action("convex", "look", organisation="derrimut")
+    # The restored snapshot has five users, without the three written above.
     assert (convex_state["users"], convex_state["commit"]) == (5, "0c7d8e5")
     kinds = [effect["kind"] for effect in scenario.outside.effects("convex")]
-    assert kinds == ["export", "dispatch", "import"], "one snapshot of its own, and no second one"
+    assert kinds == ["export", "dispatch", "import"], "exactly one safety snapshot is exported"

@@ -30,16 +30,16 @@ def no_approval_scenario(scenario: Scenario) -> Scenario:
     return scenario
 
 
-def build_form_data(stage: Scenario) -> dict[str, str]:
+def build_form_data(scenario: Scenario) -> dict[str, str]:
     """Return the data for the proposal form."""
-    return {"incident": str(stage.incident.pk), "playbook": "only-hosting", "target": str(stage.good.pk)}
+    return {"incident": str(scenario.incident.pk), "playbook": "only-hosting", "target": str(scenario.good.pk)}
 
 
 def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenario) -> None:
     no_approval_scenario.publish(NO_APPROVAL_PLAYBOOK)
     browser = sign_in(no_approval_scenario.rae)
     form = browser.get(f"/rollbacks/new/?incident={no_approval_scenario.incident.pk}&playbook=only-hosting")
-    assert "start it yourself" in form.content.decode()
+    assert "accept any data loss and start the run" in form.content.decode()
     run_url = browser.post("/rollbacks/new/", build_form_data(no_approval_scenario))["Location"]
     rollback = Rollback.objects.get()
     assert (run_url, rollback.state) == (f"/rollbacks/{rollback.pk}/", "awaiting_approval")
@@ -50,14 +50,16 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     incident_page = browser.get(no_approval_scenario.incident.get_absolute_url()).content.decode()
     assert "Ready to start" in incident_page
 
+    # An old session must reauthenticate, and the form's values are kept.
     expire_recent_sign_in(browser)
     form_data = {"decision": "approve", "plan_hash": rollback.plan_hash, "accepts": [LOSS], "confirm": "portal"}
     reauth_url = browser.post(f"{run_url}approval/", form_data)["Location"]
     assert reauth_url.startswith("/accounts/reauthenticate/")
     assert browser.post(reauth_url, {"password": PASSWORD})["Location"] == run_url
     assert browser.get(run_url).context["submitted"] == {"accepts": [LOSS], "confirm": "portal", "note": ""}
+    # The data loss must be accepted and the service name typed correctly.
     assert browser.post(f"{run_url}approval/", {**form_data, "accepts": []}).status_code == 422
-    assert browser.post(f"{run_url}approval/", {**form_data, "confirm": "door"}).status_code == 422
+    assert browser.post(f"{run_url}approval/", {**form_data, "confirm": "wrong"}).status_code == 422
     rollback.refresh_from_db()
     assert rollback.state == "awaiting_approval"
     for _ in range(2):  # a double submit starts it once
@@ -66,8 +68,8 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     assert rollback.state == "queued"
     events = Event.objects.filter(kind__in=["rollback.authorised", "rollback.loss_accepted"])
     assert sorted(events.values_list("text", flat=True)) == [
-        f"Rae accepted by name: {LOSS}",
-        "Started without approval, by “P1 starts at once”: Roll back portal to v2.30.4",
+        f"Rae accepted data loss: {LOSS}",
+        "Started without approval under “P1 starts at once”: Roll back portal to v2.30.4",
     ]
 
 
@@ -85,7 +87,7 @@ def test_api_lists_missing_confirmations_and_starts_nothing_without_them(no_appr
 
     status, payload = propose("write", accepts=[LOSS], confirm="portal")
     assert (status, payload["code"], payload["needed"]) == (403, "scope_missing", "approve")
-    assert "to propose it is to start it" in payload["detail"]
+    assert "Proposing this plan also starts the run" in payload["detail"]
     status, payload = propose("write", "approve")
     assert (status, payload["losses"], payload["confirm"]) == (422, [LOSS], "portal")
     status, payload = propose("write", "approve", accepts=[LOSS])
@@ -105,7 +107,8 @@ def test_start_requires_propose_permission_and_votes_are_rejected(no_approval_sc
         votes_url, {"decision": "approve", **confirmation}, content_type="application/json"
     )
     assert response.status_code == 403
-    assert "Nobody has to approve this" in response.json()["detail"]
+    assert "does not need approval" in response.json()["detail"]
+    # Starting through the rollback's own endpoint requires the "approve" scope.
     path = f"/api/v1/rollbacks/{rollback.pk}/approvals"
     body = {"decision": "approve", **confirmation}
     assert (

@@ -32,6 +32,15 @@ RACER_COUNT = 50
 TWO_APPROVER_RULE = {"all_of": ["founder", "client-success-lead"]}
 EVENT_DETAILS = {"title": "x", "role": "x", "note": "", "reason": "x"}
 
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+FOREIGN_KEY_VIOLATION = "23503"
+UNIQUE_VIOLATION = "23505"
+CHECK_VIOLATION = "23514"
+APPROVAL_INVALID = "RG009"
+IMMUTABLE = "RG011"
+FINAL_STATE_CHANGED = "RG013"
+APPROVALS_MISSING = "RG018"
+
 
 @pytest.fixture(scope="module")
 def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
@@ -129,7 +138,7 @@ def test_only_one_of_fifty_concurrent_starts_succeeds(racer_pool: RacePool, prop
     for rollback in rollbacks:
         force_state(rollback, "queued")
     outcomes = racer_pool.run_simultaneously(*(partial(force_state, rollback, "running") for rollback in rollbacks))
-    assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"23505"})
+    assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {UNIQUE_VIOLATION})
     assert Rollback.objects.filter(state="running").count() == 1
 
 
@@ -164,9 +173,9 @@ def test_vote_never_counts_for_another_plan(racer_pool: RacePool, scenario: Any,
         consumed_votes = (
             reloaded.approval_request.votes.filter(content_hash=reloaded.plan.hash).exclude(consumed_at=None).count()
         )
-        assert [bool(start_outcome), replan_outcome.error_code] in ([True, "RG011"], [False, ""])
+        assert [bool(start_outcome), replan_outcome.error_code] in ([True, IMMUTABLE], [False, ""])
         assert (reloaded.state, consumed_votes) == (("queued", 2) if start_outcome else ("awaiting_approval", 0))
-        assert start_outcome or start_outcome.error_code in ("RG009", "RG018")
+        assert start_outcome or start_outcome.error_code in (APPROVAL_INVALID, APPROVALS_MISSING)
         outcome_counts["started" if start_outcome else "planned"] += 1
         force_state(rollback, "cancelled")
     assert min(outcome_counts.values()) >= ROUNDS // 2, outcome_counts
@@ -184,7 +193,7 @@ def test_plan_cannot_be_swapped_during_start(racer_pool: RacePool, scenario: Any
             partial(swap, plan=other_plan, plan_hash=load_plan_hash(other_plan)),
         )
         assert start_outcome
-        assert swap_outcome.error_code in {"23503", "RG011"}
+        assert swap_outcome.error_code in {FOREIGN_KEY_VIOLATION, IMMUTABLE}
         force_state(rollback, "cancelled")
 
 
@@ -210,10 +219,11 @@ def test_database_allows_one_vote_per_person_and_approver_slot(
     ] * 5
     outcomes = racer_pool.run_simultaneously(*actions)
     assert sum(map(bool, outcomes)) == len(approver_slots)
+    # A check constraint rejects every vote by rae, the requester.
     assert {
         outcome.error_code for outcome, action in zip(outcomes, actions, strict=True) if action.args[1] == scenario.rae
-    } == {"23514"}
-    assert collect_error_codes(outcomes) == {"23505", "23514"}
+    } == {CHECK_VIOLATION}
+    assert collect_error_codes(outcomes) == {UNIQUE_VIOLATION, CHECK_VIOLATION}
     votes = list(proposed_rollback.approval_request.votes.all())
     assert len({vote.person_id for vote in votes}) == len({vote.slot_id for vote in votes}) == len(votes) == 2
 
@@ -232,10 +242,10 @@ def deactivate_person(person: Person) -> None:
     record_event(ROLE_REVOKED, person, by=SYSTEM, name="x", role="x")
 
 
-def assert_only_cleo_is_counted(stage: Any, rollback: Rollback, outcome: RaceOutcome) -> None:
+def assert_only_cleo_is_counted(scenario: Any, rollback: Rollback, outcome: RaceOutcome) -> None:
     """Assert that ava's invalid vote was dropped, and that cleo's was kept or rejected with an explicit error."""
     counted_votes = set(rollback.approval_request.votes.values_list("person_id", "consumed_at"))
-    assert counted_votes == ({(stage.cleo.pk, None)} if outcome else set())
+    assert counted_votes == ({(scenario.cleo.pk, None)} if outcome else set())
     assert outcome or outcome.error_code == "votes_missing"
 
 
@@ -243,7 +253,7 @@ def test_start_ignores_vote_of_revoked_or_deactivated_approver(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
     role_assignment = RoleAssignment.objects.select_related("person").get(person=scenario.ava)
-    outcome_counts = {"before": 0, "lapsed": 0}
+    outcome_counts = {"started": 0, "lapsed": 0}
     for number in range(ROUNDS * 2):
         rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
         make_approve_action(rollback, scenario.ava)()
@@ -256,13 +266,14 @@ def test_start_ignores_vote_of_revoked_or_deactivated_approver(
         if rollback.state == "queued":
             assert start_outcome
             assert get_latest_seq("rollback.approved", rollback) < get_latest_seq("role.taken", scenario.ava), (
-                "a start counted a lost vote"
+                "the start counted a revoked approval"
             )
-            outcome_counts["before"] += 1
+            outcome_counts["started"] += 1
         else:
             assert rollback.state == "awaiting_approval"
             assert_only_cleo_is_counted(scenario, rollback, start_outcome)
             outcome_counts["lapsed"] += 1
+        # Restore ava's access for the next round.
         Person.objects.filter(pk=scenario.ava.pk).update(active=True)
         RoleAssignment.objects.filter(pk=role_assignment.pk).exists() or role_assignment.save(force_insert=True)
         force_state(rollback, "cancelled")
@@ -289,7 +300,7 @@ def test_start_ignores_expired_vote(racer_pool: RacePool, scenario: Any, propose
         )
         rollback.refresh_from_db()
         vote = rollback.approval_request.votes.get()
-        assert collect_error_codes(outcomes) <= {"RG009", "RG018"}
+        assert collect_error_codes(outcomes) <= {APPROVAL_INVALID, APPROVALS_MISSING}
         assert (rollback.state == "queued") == (vote.consumed_at is not None) == any(outcomes)
         assert vote.consumed_at is None or vote.consumed_at < vote.expires_at
         outcome_counts["in_time" if any(outcomes) else "too_late"] += 1
@@ -314,4 +325,4 @@ def test_first_final_state_of_approval_request_is_permanent(
         )
         approval_request.refresh_from_db()
         assert {state for outcome, state in zip(outcomes, states, strict=True) if outcome} == {approval_request.state}
-        assert collect_error_codes(outcomes) == {"RG013"}
+        assert collect_error_codes(outcomes) == {FINAL_STATE_CHANGED}

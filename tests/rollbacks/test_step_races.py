@@ -51,7 +51,7 @@ def test_vote_and_voiding_action_never_both_take_effect(
         "cancel": lambda: lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out"),
     }
     approval_request = requests.request_adoption(
-        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+        stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard"
     )
     vote = partial(
         questions.vote,
@@ -74,7 +74,7 @@ def test_vote_and_voiding_action_never_both_take_effect(
 
 
 def test_concurrent_skip_requests_create_one_approval_request(scenario: Scenario, stuck_rollback: Rollback) -> None:
-    request_skip = lambda: requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")  # noqa: E731
+    request_skip = lambda: requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")  # noqa: E731
     outcomes = run_concurrently(*[request_skip] * ROUNDS)
     assert sum(isinstance(outcome, ApplicationError) for outcome in outcomes) == ROUNDS - 1
     assert step_requests.get_open_requests([stuck_rollback.steps.get(position=1).pk]).count() == 1

@@ -30,16 +30,16 @@ def failed_compensation(scenario: Scenario) -> Rollback:
     return scenario.run(rollback)
 
 
-def get_available_choices(stage: Scenario, rollback: Rollback, position: int) -> dict[str, str]:
+def get_available_choices(scenario: Scenario, rollback: Rollback, position: int) -> dict[str, str]:
     """Return the titles of a step's available choices, keyed by name."""
-    choices = list_options(rollback, rollback.steps.get(position=position), stage.rae)
+    choices = list_options(rollback, rollback.steps.get(position=position), scenario.rae)
     return {choice.name: choice.title for choice in choices if not choice.why_not}
 
 
 def test_operator_can_retry_failed_compensation(scenario: Scenario, failed_compensation: Rollback) -> None:
     assert (failed_compensation.state, failed_compensation.compensating) == ("needs_operator", True)
     assert get_available_choices(scenario, failed_compensation, 1) == {
-        "retry": "Try again to undo step 1",
+        "retry": "Retry undo of step 1",
         "cancellation": "Cancel rollback",
     }
     assert set(get_available_choices(scenario, failed_compensation, 2)) == {"look"}
@@ -49,7 +49,7 @@ def test_operator_can_retry_failed_compensation(scenario: Scenario, failed_compe
         "Step 1 could not be undone"
         in sign_in(scenario.rae).get(f"/rollbacks/{failed_compensation.pk}/steps/1/").content.decode()
     )
-    with pytest.raises(ApplicationError, match="still goes back"):
+    with pytest.raises(ApplicationError, match="will only run its undo and cleanup steps"):
         requests.request_skip(failed_compensation, 2, by=scenario.rae, reason="Forget it")
     requests.retry(failed_compensation, 1, by=scenario.rae, reason="The token may write again")
     assert scenario.run(failed_compensation).state == "failed"
@@ -60,7 +60,7 @@ def test_failed_compensation_can_be_cancelled(scenario: Scenario, failed_compens
     lifecycle.cancel(failed_compensation, by=scenario.rae, reason="The flags stay off")
     failed_compensation = scenario.run(failed_compensation)
     assert failed_compensation.state == "cancelled"
-    assert "Done: step 1" in failed_compensation.reason
+    assert "Completed: step 1" in failed_compensation.reason
 
 
 def test_run_continues_from_gate_after_database_restore(scenario: Scenario) -> None:
@@ -71,9 +71,9 @@ def test_run_continues_from_gate_after_database_restore(scenario: Scenario) -> N
     vote(get_step_approval_request(rollback), tess)
     rollback.refresh_from_db()
     assert rollback.state == "needs_operator"
-    assert get_available_choices(scenario, rollback, 2)["retry"] == "Continue"
+    assert get_available_choices(scenario, rollback, 2)["retry"] == "Resume run"
     lifting.lift(Freeze.objects.get(), by=SYSTEM)
-    requests.retry(rollback, 2, by=scenario.rae, reason="Everything is as it stands here")
+    requests.retry(rollback, 2, by=scenario.rae, reason="The provider state matches")
     assert scenario.run(rollback).state == "succeeded"
     with pytest.raises(ApplicationError, match="succeeded"):
         requests.retry(rollback, 2, by=scenario.rae, reason="Once more")

@@ -41,6 +41,6 @@ def test_worker_shutdown_finishes_attempt_and_hands_over_run(scenario: Any, monk
         patch.setattr(attempts, "observe_and_send", shut_down_then_send)
         tasks.advance_rollback(str(rollback.pk))
     first_attempt = Attempt.objects.get(rollback=rollback)
-    assert first_attempt.state == "succeeded", "what was under way came to its end"
+    assert first_attempt.state == "succeeded", "the in-flight attempt finishes before shutdown"
     assert scenario.run(rollback).state == "succeeded"
     assert Attempt.objects.filter(rollback=rollback, step=first_attempt.step, part=first_attempt.part).count() == 1

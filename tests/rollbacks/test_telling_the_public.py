@@ -78,7 +78,7 @@ def test_one_playbook_opens_updates_and_resolves_on_either_status_page(
     public_incident = list(page_state["incidents"].values())[-1]
     assert (public_incident["name"], public_incident["status"]) == (
         scenario.incident.title,
-        4 if status_provider == "cachet" else "resolved",
+        4 if status_provider == "cachet" else "resolved",  # 4 is Cachet's "Fixed"
     )
     assert len(scenario.outside.effects(status_provider)) == 3
     assert [len(effect["mails"]) for effect in scenario.outside.effects("resend")] == [2]
@@ -105,9 +105,9 @@ def test_checks_pass_at_four_providers(scenario: Any, connect: Any) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(CHECKS_PLAYBOOK)))
     assert rollback.state == "succeeded", list_step_results(rollback)
     assert [message for _, message in list_step_results(rollback)][:3] == [
-        "Stripe answers with the live balance (EUR).",
-        "Clerk answers with 40 users; wanted at least 10.",
-        "The stream can be watched.",
+        "Stripe returned the live mode balance (EUR).",
+        "Clerk reports 40 users; expected at least 10.",
+        "The stream is playable.",
     ]
 
 
@@ -116,9 +116,10 @@ def test_persistent_slowdown_fails_performance_check(
 ) -> None:
     monkeypatch.setattr(provider_checks, "MAX_POLL_SECONDS", 1.0)  # shorten the interval
     connect(payments="stripe", identity="clerk", media="mux", metrics="lighthouse")
+    # Without a new measurement, the simulator's latest Lighthouse score is the bad release's.
     rollback = scenario.run(
         scenario.approve(scenario.propose(CHECKS_PLAYBOOK.replace("within_seconds: 5", "within_seconds: 1")))
     )
     assert rollback.state == "failed"
     assert [state for state, _ in list_step_results(rollback)] == ["succeeded", "succeeded", "succeeded", "failed"]
-    assert "wanted above -3 points" in list_step_results(rollback)[-1][1]
+    assert "expected above -3 points" in list_step_results(rollback)[-1][1]

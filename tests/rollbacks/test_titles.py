@@ -57,19 +57,19 @@ MANUAL_STEP = {"kind": "human", "name": "Deploy", "instructions": "Type `make de
         (
             [VARIABLE, REBUILD],
             "rollback",
-            "Set DATABASE_URL of portal back to its value in v2.30.4",
-            "reset of DATABASE_URL",
+            "Revert DATABASE_URL on portal to its value in v2.30.4",
+            "revert of DATABASE_URL",
         ),
         ([REVERT], "rollback", "Revert #42 on portal", "revert of #42"),
         ([CACHE, ENVIRONMENT_ROLLBACK], "rollback", "Roll back portal to v2.30.4", "rollback to v2.30.4"),
-        ([CACHE, WORKFLOW, FLAGS], "rollback", "Calm down on portal", "Calm down"),
-        ([CACHE], "rollback", "Clear the cache of portal", "clearing of the cache"),
-        ([FLAGS], "rollback", "Turn off 2 flags of portal", "switch-off of 2 flags"),
-        ([make_action_step("set", "flags")], "rollback", "Calm down on portal", "Calm down"),
+        ([CACHE, WORKFLOW, FLAGS], "rollback", "Custom playbook on portal", "Custom playbook"),
+        ([CACHE], "rollback", "Clear the portal cache", "cache purge"),
+        ([FLAGS], "rollback", "Turn off 2 flags on portal", "turning off 2 flags"),
+        ([make_action_step("set", "flags")], "rollback", "Custom playbook on portal", "Custom playbook"),
     ],
 )
 def test_title_reflects_most_severe_effect(steps: Any, kind: str, title: str, short: str) -> None:
     target = {"reference": "dpl_1", "version": "v2.30.4", "commit": "4be02aa"}
     plan = {"service": {"slug": "portal"}, "kind": kind, "target": target, "steps": steps}
-    run_title = build_title(plan, "Calm down", MELBOURNE)
+    run_title = build_title(plan, "Custom playbook", MELBOURNE)
     assert (run_title.full, run_title.short) == (title, short)

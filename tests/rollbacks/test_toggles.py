@@ -82,7 +82,7 @@ FAILED_STEP = make_step(2, "failed", message="refused")
         (make_run(make_on_step(), FAILED_STEP, make_off_step("running")), Send(3, "")),
         (
             make_run(make_on_step(), FAILED_STEP, make_off_step("failed", message="no")),
-            AskOperator(3, "“page” is still on. no"),
+            AskOperator(3, "“page” is still enabled. no"),
         ),
         (make_run(make_on_step(), FAILED_STEP, make_off_step("succeeded")), Finish("failed", "refused")),
         (make_run(make_on_step("skipped"), FAILED_STEP, make_off_step()), Finish("failed", "refused")),
@@ -106,7 +106,7 @@ FAILED_STEP = make_step(2, "failed", message="refused")
         (make_run(make_on_step(), make_step(2, "pending"), make_off_step(), pause_requested=True), Finish("paused")),
         (
             make_run(make_on_step(), make_off_step("failed", on_failure="continue", message="no")),
-            AskOperator(3, "“page” is still on. no"),
+            AskOperator(3, "“page” is still enabled. no"),
         ),
         (
             make_run(make_on_step(compensated=True), FAILED_STEP, make_off_step(), compensating=True),
@@ -124,45 +124,45 @@ FAILED_STEP = make_step(2, "failed", message="refused")
         (make_run(make_on_step(), FAILED_STEP, make_off_step(), compensating=True), BeginStep(3)),
     ],
 )
-def test_run_ends_only_after_toggles_are_off(view: RunSnapshot, decision: object) -> None:
-    assert decide(view, NOW) == decision
+def test_run_ends_only_after_toggles_are_off(snapshot: RunSnapshot, decision: object) -> None:
+    assert decide(snapshot, NOW) == decision
 
 
 def test_toggles_are_turned_off_in_plan_order() -> None:
     banner_step = make_step(2, "succeeded", turns_on="banner")
-    view = make_run(
+    snapshot = make_run(
         make_on_step(),
         banner_step,
         make_step(3, "failed"),
         make_step(4, "pending", turns_off="banner"),
         make_off_step(position=5),
     )
-    assert decide(view, NOW) == BeginStep(4)
+    assert decide(snapshot, NOW) == BeginStep(4)
 
 
-def complete_manual_step(stage: Scenario, rollback: Rollback, position: int) -> None:
-    requests.request_adoption(rollback, position, by=stage.rae, reason="Done", evidence="I have looked")
+def complete_manual_step(scenario: Scenario, rollback: Rollback, position: int) -> None:
+    requests.request_adoption(rollback, position, by=scenario.rae, reason="Done", evidence="I have looked")
 
 
-def start_maintenance_run(stage: Scenario) -> Rollback:
+def start_maintenance_run(scenario: Scenario) -> Rollback:
     """Return a run that is waiting at its first step, the manual switch to the maintenance page."""
-    rollback = stage.run(stage.approve(stage.propose(MAINTENANCE_PLAYBOOK)))
+    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     assert rollback.state == "needs_operator"
     return rollback
 
 
-def fail_run(stage: Scenario, rollback: Rollback) -> None:
-    stage.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
-    complete_manual_step(stage, rollback, 1)
+def fail_run(scenario: Scenario, rollback: Rollback) -> None:
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    complete_manual_step(scenario, rollback, 1)
 
 
-def cancel_run(stage: Scenario, rollback: Rollback) -> None:
-    deploy_externally(stage, "v2.29.1")
-    complete_manual_step(stage, rollback, 1)
-    stage.run(rollback)
-    page = sign_in(stage.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "step 3 still turns “maintenance” off" in page
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
+def cancel_run(scenario: Scenario, rollback: Rollback) -> None:
+    deploy_externally(scenario, "v2.29.1")
+    complete_manual_step(scenario, rollback, 1)
+    scenario.run(rollback)
+    page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "step 3 will still disable “maintenance”" in page
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
 
 
 @pytest.mark.parametrize(("end_run", "state"), [(fail_run, "failed"), (cancel_run, "cancelled")])
@@ -172,20 +172,22 @@ def test_maintenance_page_is_removed_before_run_ends(
     rollback = start_maintenance_run(scenario)
     end_run(scenario, rollback)
     rollback = scenario.run(rollback)
-    assert (rollback.state, rollback.reason) == ("needs_operator", "Do step 3 by hand: Page down")
+    assert (rollback.state, rollback.reason) == ("needs_operator", "Complete step 3 manually: Page down")
+    # The API and the page show that maintenance mode is still on.
     active_toggles = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["on_now"]
     assert active_toggles[0]["sure"]
     assert [(toggle["name"], toggle["position"], toggle["off_position"]) for toggle in active_toggles] == [
         ("maintenance", 1, 3)
     ]
     page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "“maintenance” is on" in page
+    assert "“maintenance” has been enabled since" in page
     assert f"/rollbacks/{rollback.pk}/steps/3/" in page
-    with pytest.raises(ApplicationError, match="“maintenance” is still on"):
+    # Completing the cleanup step is the only way to continue.
+    with pytest.raises(ApplicationError, match="“maintenance” is still enabled"):
         incidents.resolve(scenario.incident, by=scenario.rae)
     with pytest.raises(ApplicationError, match="cannot be skipped"):
         requests.request_skip(rollback, 3, by=scenario.rae, reason="Never mind")
-    with pytest.raises(ApplicationError, match=r"is ending|succeeded|Done"):
+    with pytest.raises(ApplicationError, match=r"is ending|succeeded|Completed"):
         requests.retry(rollback, 2, by=scenario.rae, reason="Once more")
     complete_manual_step(scenario, rollback, 3)
     assert scenario.run(rollback).state == state
@@ -196,7 +198,7 @@ def test_database_rejects_final_state_with_active_toggle(scenario: Scenario) -> 
     for state in ("failed", "cancelled", "succeeded"):
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
             Rollback.objects.filter(pk=rollback.pk).update(state=state)
-        assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG016"
+        assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG016"  # a toggle is still enabled
     assert list_active_toggles(rollback) == ["maintenance"]
 
 
@@ -206,7 +208,7 @@ def test_only_toggle_off_intents_are_allowed_while_cancelling(scenario: Scenario
     scenario.run(rollback)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     sqlstates = {position: try_write_intent(rollback, position) for position in (2, 3)}
-    assert sqlstates == {2: "RG003", 3: ""}
+    assert sqlstates == {2: "RG003", 3: ""}  # step 2 is not allowed in this state; step 3 turns the toggle off
 
 
 def try_write_intent(rollback: Rollback, position: int) -> str:
@@ -266,6 +268,7 @@ def test_compensated_toggle_counts_as_off_and_others_are_turned_off(scenario: Sc
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     complete_manual_step(scenario, rollback, 1)
     assert scenario.run(rollback).state == "failed"
+    # Undoing step 2 turns "quiet" off, so step 4 is not needed. Step 5 still has to turn "page" off.
     attempt_rows = rollback.attempts.order_by("intended_at").values_list("position", "kind", "state")
     assert [attempt_row for attempt_row in attempt_rows if attempt_row[0] != 3] == [
         (2, "apply", "succeeded"),
@@ -284,9 +287,15 @@ def test_compensated_toggle_counts_as_off_and_others_are_turned_off(scenario: Sc
 @pytest.mark.parametrize(
     ("last_step", "expected_error"),
     [
-        ("{name: Page down, human: Down.}", "no later step turns it off"),
-        ("{name: Page down, human: Down., turns_off: page, risk: destructive}", "neither destroy anything nor wait"),
-        ("{name: Page down, human: Down., turns_off: page, approvals: {all_of: [founder]}}", "nor wait"),
+        ("{name: Page down, human: Down.}", "no later step disables it"),
+        (
+            "{name: Page down, human: Down., turns_off: page, risk: destructive}",
+            "cannot be destructive or require approval",
+        ),
+        (
+            "{name: Page down, human: Down., turns_off: page, approvals: {all_of: [founder]}}",
+            "cannot be destructive or require approval",
+        ),
     ],
 )
 def test_plan_is_rejected_if_toggle_could_stay_on(scenario: Scenario, last_step: str, expected_error: str) -> None:
@@ -297,10 +306,10 @@ def test_plan_is_rejected_if_toggle_could_stay_on(scenario: Scenario, last_step:
 
 def test_unresolved_attempt_counts_as_toggled_on() -> None:
     unresolved_attempts = {"": [AttemptSnapshot(1, "conflict")]}
-    view = make_run(
+    snapshot = make_run(
         make_on_step("unknown", attempts=unresolved_attempts),
         make_off_step(position=2),
         cancel_requested=True,
         state="cancelling",
     )
-    assert decide(view, NOW) == BeginStep(2)
+    assert decide(snapshot, NOW) == BeginStep(2)

@@ -41,18 +41,18 @@ steps:
   - {ROLLBACK_STEP}
 """
 BYPASS_PLAYBOOKS = {
-    "nobody": NO_APPROVAL_PLAYBOOK,
-    "nobody at this severity": NO_APPROVAL_PLAYBOOK.replace(
+    "no approvers": NO_APPROVAL_PLAYBOOK,
+    "no approvers at this severity": NO_APPROVAL_PLAYBOOK.replace(
         "{all_of: []}", "{any_of: [cto], by_severity: {P1: {all_of: []}}}"
     ),
     "forward": NO_APPROVAL_PLAYBOOK.replace("name: Alone", "name: Alone\nkind: forward").replace(
         "hosting.rollback", "hosting.promote"
     ),
-    "a redeployment": NO_APPROVAL_PLAYBOOK.replace("hosting.rollback", "hosting.redeploy"),
+    "redeployment": NO_APPROVAL_PLAYBOOK.replace("hosting.rollback", "hosting.redeploy"),
     "flags": NO_APPROVAL_PLAYBOOK.replace(
         ROLLBACK_STEP, "{name: Off, use: flags.flags_off, with: {flags: [new-share-links]}}"
     ),
-    "a gate that is left out": NO_APPROVAL_PLAYBOOK.replace(
+    "omitted approval step": NO_APPROVAL_PLAYBOOK.replace(
         f"  - {ROLLBACK_STEP}",
         f"  - {{name: Agree, approvals: {{all_of: [cto]}}, only_if: incident.severity is P0}}\n  - {ROLLBACK_STEP}",
     ),
@@ -62,21 +62,21 @@ NOTIFY_ONLY_PLAYBOOK = NO_APPROVAL_PLAYBOOK.replace(
 )
 
 
-def create_start_rule(stage: Scenario, **fields: Any) -> None:
+def create_start_rule(scenario: Scenario, **fields: Any) -> None:
     """Create an approval rule for starting rollbacks, and a user in each role that it names."""
     for role in fields.get("all_of", []):
-        PersonFactory(organisation=stage.organisation, roles=[role])
-    create_rule(stage.organisation, by=SYSTEM, rule_input={"kinds": ["rollback.start"], **fields})
+        PersonFactory(organisation=scenario.organisation, roles=[role])
+    create_rule(scenario.organisation, by=SYSTEM, rule_input={"kinds": ["rollback.start"], **fields})
 
 
 def create_twin_environment(
-    stage: Scenario, connection: Connection, *, kind: str = "staging", service: Any = None
+    scenario: Scenario, connection: Connection, *, kind: str = "staging", service: Any = None
 ) -> Environment:
     """Create another environment that uses `connection` for hosting and has a rollback target."""
     other_environment = EnvironmentFactory(
-        service=service or stage.environment.service, name="twin", kind=kind, connections={"hosting": connection}
+        service=service or scenario.environment.service, name="twin", kind=kind, connections={"hosting": connection}
     )
-    for hours, release in ((9, stage.good), (1, stage.bad)):
+    for hours, release in ((9, scenario.good), (1, scenario.bad)):
         DeploymentFactory(
             environment=other_environment,
             reference=release.reference,
@@ -88,11 +88,11 @@ def create_twin_environment(
     return other_environment
 
 
-def propose_in(stage: Scenario, other_environment: Environment, text: str = NO_APPROVAL_PLAYBOOK) -> Rollback:
+def propose_in(scenario: Scenario, other_environment: Environment, text: str = NO_APPROVAL_PLAYBOOK) -> Rollback:
     """Propose a rollback in the given environment as rae."""
     incident = lifecycle.declare(
-        stage.organisation,
-        by=stage.rae,
+        scenario.organisation,
+        by=scenario.rae,
         title="Twin",
         severity="P1",
         service=other_environment.service,
@@ -100,14 +100,14 @@ def propose_in(stage: Scenario, other_environment: Environment, text: str = NO_A
     )
     target = other_environment.deployments.get(good=True)
     proposal_input, draft = proposals.prepare(
-        incident, by=stage.rae, revision=stage.publish(text), target=target, inputs={}
+        incident, by=scenario.rae, revision=scenario.publish(text), target=target, inputs={}
     )
     return proposals.propose(proposal_input, draft)
 
 
-def get_production_connection(stage: Scenario) -> Connection:
+def get_production_connection(scenario: Scenario) -> Connection:
     """Return production's hosting connection."""
-    return stage.environment.connections.get(role="hosting").connection
+    return scenario.environment.connections.get(role="hosting").connection
 
 
 @pytest.mark.parametrize("variant", BYPASS_PLAYBOOKS)
@@ -115,8 +115,8 @@ def test_playbook_cannot_let_one_person_change_production(scenario: Scenario, va
     rollback = scenario.propose(BYPASS_PLAYBOOKS[variant])
     assert rollback.state == "awaiting_approval"
     approvals = json.loads(bytes(rollback.plan.canonical))["approvals"]
-    assert "founder" in approvals["any_of"], "whoever may approve there is asked"
-    assert "“What changes production needs a second person” asks for it" in approvals["because"]
+    assert "founder" in approvals["any_of"], "any role that can approve in production is eligible"
+    assert "required by “What changes production needs a second person”" in approvals["because"]
     assert approval_rules.get_outdated_reason(rollback) == ""
 
 
@@ -141,10 +141,10 @@ def test_notification_only_playbook_needs_no_approval(scenario: Scenario) -> Non
     assert scenario.propose(NOTIFY_ONLY_PLAYBOOK).state == "queued"
 
 
-@pytest.mark.parametrize("variant", ["its connection", "another connection", "another service"])
+@pytest.mark.parametrize("variant", ["same connection", "another connection", "another service"])
 def test_environment_sharing_production_resources_counts_as_production(scenario: Scenario, variant: str) -> None:
     create_start_rule(scenario, name="Staging is free", environment_kinds=["staging"])
-    create_start_rule(scenario, name="Production has its people", environment_kinds=["production"], all_of=["cto"])
+    create_start_rule(scenario, name="Production needs the CTO", environment_kinds=["production"], all_of=["cto"])
     production_connection = get_production_connection(scenario)
     use_duplicate = variant == "another connection"
     connection = (
@@ -156,9 +156,9 @@ def test_environment_sharing_production_resources_counts_as_production(scenario:
     rollback = propose_in(scenario, create_twin_environment(scenario, connection, service=service))
     assert (rollback.state, rollback.approval_request.rule["all_of"]) == ("awaiting_approval", ["cto"])
     [finding_text] = [
-        finding["text"] for finding in rollback.plan.findings if "counts as a change to production" in finding["text"]
+        finding["text"] for finding in rollback.plan.findings if "counts as a production change" in finding["text"]
     ]
-    assert finding_text.startswith("Step 1 in portal twin changes what portal production uses.") or service
+    assert finding_text.startswith("Step 1 in portal twin changes resources used by portal production,") or service
 
 
 @pytest.mark.parametrize("kind", ["Prod", "live", "PRODUCTION"])
@@ -183,11 +183,14 @@ def test_former_production_resource_stays_protected_until_two_people_release_it(
     services.change_environment(scenario.environment, by=SYSTEM, connections={"hosting": None})
     assert propose_in(scenario, other_environment).state == "awaiting_approval"
     admin = PersonFactory(organisation=scenario.organisation, name="Adi", roles=["admin"])
+    # One admin cannot release the resource; that needs a second user's approval.
     assert not release_accounts(production_connection, by=admin)
     assert propose_in(scenario, other_environment).state == "awaiting_approval"
     approval_request = ApprovalRequest.objects.get(kind="control.change")
     vote(approval_request, by=scenario.ava, decision="approve", content_hash=approval_request.content_hash)
-    assert propose_in(scenario, other_environment).state == "queued", "staging on an account of its own begins at once"
+    assert propose_in(scenario, other_environment).state == "queued", (
+        "staging needs no approval once the resource is released"
+    )
 
 
 def test_drill_cannot_reach_production_through_duplicate_connection(scenario: Scenario) -> None:
@@ -206,6 +209,7 @@ def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
         target=scenario.good,
         inputs={},
     )
+    # Forge a plan that does not name the rule that waives approval.
     exempting_rule = json.loads(draft.canonical)["production"]["excused_by"]
     forged_draft = replace(draft, canonical=draft.canonical.replace(exempting_rule.encode(), b"no-rule"))
     with pytest.raises(DatabaseError, match="Nobody else has agreed to change production"):

@@ -27,7 +27,7 @@ def unverified_undo(scenario: Scenario) -> Rollback:
     rollback = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK))
     scenario.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
     scenario.environment.refresh_from_db()
-    assert scenario.environment.live == scenario.good, "what was seen is told at once, not at the end of the run"
+    assert scenario.environment.live == scenario.good, "the live release is updated before the run ends"
     aliases = scenario.outside.describe()["vercel"]["objects"]["aliases"]
     scenario.outside.update_settings("vercel", failing_aliases=list(aliases))
     return scenario.run(rollback)
@@ -37,7 +37,7 @@ def test_unverified_undo_needs_operator_and_is_rechecked_on_retry(
     scenario: Scenario, unverified_undo: Rollback
 ) -> None:
     assert unverified_undo.state == "needs_operator"
-    assert "accepted to undo step 1, but the change back is not seen" in unverified_undo.reason
+    assert "accepted the request to undo step 1, but the undo could not be verified" in unverified_undo.reason
     assert not unverified_undo.steps.get(position=1).compensated
     deploy_externally(scenario, scenario.bad.version)
     requests.retry(unverified_undo, 1, by=scenario.rae, reason="I have promoted it at Vercel")
@@ -53,4 +53,4 @@ def test_cancellation_reports_unverified_undo(scenario: Scenario, unverified_und
     lifecycle.cancel(unverified_undo, by=scenario.rae, reason="It may stay")
     finished_run = scenario.run(unverified_undo)
     assert finished_run.state == "cancelled"
-    assert "Asked to undo, but not seen to be undone: step 1." in finished_run.reason
+    assert "Undo requested, not yet verified: step 1." in finished_run.reason

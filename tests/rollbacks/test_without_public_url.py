@@ -23,16 +23,16 @@ verification:
 """
 
 
-def remove_public_url(stage: Scenario, **changes: Any) -> None:
-    lifecycle.change_environment(stage.environment, by=SYSTEM, public_url="", **changes)
-    stage.incident.refresh_from_db()
+def remove_public_url(scenario: Scenario, **changes: Any) -> None:
+    lifecycle.change_environment(scenario.environment, by=SYSTEM, public_url="", **changes)
+    scenario.incident.refresh_from_db()
 
 
-def plan_of(rollback: Rollback) -> dict[str, Any]:
+def load_plan_json(rollback: Rollback) -> dict[str, Any]:
     return json.loads(bytes(rollback.plan.canonical))
 
 
-def warnings_of(rollback: Rollback) -> list[str]:
+def list_warnings(rollback: Rollback) -> list[str]:
     return [finding["text"] for finding in rollback.plan.findings if finding["level"] == "warning"]
 
 
@@ -42,9 +42,9 @@ def test_rollback_succeeds_and_skipped_checks_are_not_counted(scenario: Scenario
     remove_public_url(scenario, serving={})
     rollback = scenario.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {check}}}\n{FOLLOW_UP}")
 
-    assert [skipped["name"] for skipped in plan_of(rollback).get("left_out", [])] == ["Smoke test", "Follow-up"]
+    assert [skipped["name"] for skipped in load_plan_json(rollback).get("left_out", [])] == ["Smoke test", "Follow-up"]
     for name in ("Smoke test", "Follow-up"):
-        assert any(name in warning for warning in warnings_of(rollback))
+        assert any(name in warning for warning in list_warnings(rollback))
     rollback = scenario.run(scenario.approve(rollback))
     assert rollback.state == "succeeded"
     assert [step.kind for step in rollback.steps.all()] == ["action"]
@@ -56,16 +56,16 @@ def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(sce
     remove_public_url(scenario)
     rollback = scenario.propose(ONLY_HOSTING)
 
-    assert [step["kind"] for step in plan_of(rollback)["steps"]] == ["action"]
-    assert "verification" not in plan_of(rollback)
-    assert len(plan_of(rollback)["left_out"]) == 2
+    assert [step["kind"] for step in load_plan_json(rollback)["steps"]] == ["action"]
+    assert "verification" not in load_plan_json(rollback)
+    assert len(load_plan_json(rollback)["left_out"]) == 2
     assert scenario.run(scenario.approve(rollback)).state == "succeeded"
 
 
 def test_check_with_its_own_url_is_kept(scenario: Scenario) -> None:
     url = f"{scenario.environment.public_url}/api/health"
     remove_public_url(scenario, serving={})
-    plan = plan_of(scenario.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
+    plan = load_plan_json(scenario.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
 
     assert [step["kind"] for step in plan["steps"]] == ["action", "check"]
     assert "left_out" not in plan
@@ -73,8 +73,8 @@ def test_check_with_its_own_url_is_kept(scenario: Scenario) -> None:
 
 def test_skipping_a_check_never_drops_its_approval(scenario: Scenario) -> None:
     remove_public_url(scenario)
-    with pytest.raises(InvalidInputError) as refusal:
+    with pytest.raises(InvalidInputError) as exc_info:
         scenario.propose(
             f"{ONLY_HOSTING}  - {{name: Smoke test, check: {{path: /}}, approvals: {{all_of: [founder]}}}}\n"
         )
-    assert refusal.value.code == "public_url_required"
+    assert exc_info.value.code == "public_url_required"

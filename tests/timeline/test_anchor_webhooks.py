@@ -75,9 +75,9 @@ def test_failed_delivery_is_logged_stored_and_retried(
     with caplog.at_level(logging.WARNING, "apps.timeline"):
         assert deliver_anchors() == deliver_anchors() == 0
     status = webhooks.load_state(webhook.url)
-    assert "answered 503" in status.trouble
+    assert "returned HTTP 503" in status.trouble
     assert webhooks.count_pending_bytes(webhook.url) > 0
-    assert caplog.text.count("answered 503") == 1
+    assert caplog.text.count("returned HTTP 503") == 1
     assert "very-secret-path" not in caplog.text + json.dumps(vars(status))
     webhook.status = 204
     assert deliver_anchors() == 2
@@ -93,7 +93,7 @@ def test_private_webhook_url_is_not_called(
     write_anchors(audited_org, 1)
     assert deliver_anchors() == 0
     assert webhook.bodies == []
-    assert "is not on the public internet" in webhooks.load_state(webhook.url).trouble
+    assert "is not a public host" in webhooks.load_state(webhook.url).trouble
 
 
 def test_unreachable_webhook_does_not_block_others(
@@ -105,7 +105,7 @@ def test_unreachable_webhook_does_not_block_others(
     write_anchors(audited_org, 2)
     assert deliver_anchors() == 2
     assert len(webhook.bodies) == 2
-    assert "could not be reached" in webhooks.load_state(unreachable_url).trouble
+    assert "Could not connect to" in webhooks.load_state(unreachable_url).trouble
 
 
 def test_rotated_anchor_file_is_delivered_from_the_start(

@@ -146,7 +146,7 @@ def test_unwritable_anchor_file_is_logged_and_retried(
     settings.ANCHOR_FILE = tmp_path / "not mounted" / "record.jsonl"
     with caplog.at_level(logging.ERROR, "apps.timeline"):
         assert write_due_anchors() == 0
-    assert "could not be anchored" in caplog.text
+    assert "Could not anchor the audit log" in caplog.text
     settings.ANCHOR_FILE.parent.mkdir()
     assert write_due_anchors() == 1
 
@@ -172,14 +172,14 @@ def test_rotated_key_signs_and_old_key_still_verifies(
     assert write_due_anchors() == 1
     call_command("audit", "verify")
     settings.ANCHOR_KEYS = settings.ANCHOR_KEYS[:1]
-    assert "a key that is not here" in get_verify_error()
+    assert "signed with an unknown key" in get_verify_error()
 
 
 def test_invalid_key_is_reported(audited_org: Organisation, settings: Any, caplog: pytest.LogCaptureFixture) -> None:
     settings.ANCHOR_KEYS = ["not a key"]
     assert write_due_anchors() == 0
     assert "ANCHOR_KEYS" in caplog.text
-    assert "not the base64 of 32 bytes" in get_verify_error()
+    assert "Invalid anchor signing key" in get_verify_error()
 
 
 # --- verification against the audit log ---
@@ -194,9 +194,10 @@ def test_fully_rewritten_chain_is_detected_by_anchor(audited_org: Organisation, 
     forging.record_events(audited_org, 5)
     forging.rewrite(audited_org, anchored_seq + 2, "nothing happened")
     error_text = get_verify_error()
-    assert f"number {anchored_seq + 5}: It is not what was anchored" in error_text
-    assert f"after number {anchored_seq} was rewritten" in error_text
-    assert "line 2 of the anchors" in error_text
+    # The rewritten chain is self-consistent, so the mismatch shows up at the second anchor.
+    assert f"at entry {anchored_seq + 5}. The entry does not match the anchor" in error_text
+    assert f"modified after entry {anchored_seq}." in error_text
+    assert "line 2 of the anchor file" in error_text
 
 
 def test_rewritten_chain_is_undetected_without_anchor(audited_org: Organisation) -> None:
@@ -208,8 +209,8 @@ def test_truncated_log_is_detected_by_anchor(audited_org: Organisation) -> None:
     write_due_anchors()
     forging.truncate_after(audited_org, 6)
     error_text = get_verify_error()
-    assert "broken at number 7: The newest records are missing" in error_text
-    assert "line 1 of the anchors" in error_text
+    assert "at entry 7. The latest entries are missing" in error_text
+    assert "line 1 of the anchor file" in error_text
 
 
 def test_anchoring_logs_one_error_when_chain_has_diverged(
@@ -221,7 +222,7 @@ def test_anchoring_logs_one_error_when_chain_has_diverged(
     with caplog.at_level(logging.ERROR, "apps.timeline"):
         assert write_due_anchors() == 1
         assert write_due_anchors() == 0
-    assert caplog.text.count("rewritten, or restored from an older copy") == 1
+    assert caplog.text.count("modified or restored from an older backup") == 1
 
 
 def test_missing_anchored_organisation_is_reported(audited_org: Organisation, anchor_file: Path) -> None:
@@ -246,11 +247,11 @@ def _tamper_with_second_line(lines: list[str]) -> list[str]:
 
 
 ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
-    "changed": (_tamper_with_second_line, "Line 2 .* has a signature that does not fit"),
-    "removed": (lambda lines: [lines[0], *lines[2:]], "Line 2 .* does not follow the line before it"),
-    "turned round": (lambda lines: [lines[1], lines[0], *lines[2:]], "Line 1 .* does not follow"),
-    "unreadable": (lambda lines: [lines[0], "{", *lines[2:]], "Line 2 .* cannot be read as an anchor"),
-    "written twice": (lambda lines: [*lines, lines[-1]], "Line 5 .* does not follow"),
+    "changed": (_tamper_with_second_line, "Line 2 .* has an invalid signature"),
+    "removed": (lambda lines: [lines[0], *lines[2:]], "Line 2 .* does not link to the previous anchor"),
+    "reordered": (lambda lines: [lines[1], lines[0], *lines[2:]], "Line 1 .* does not link to the previous anchor"),
+    "unreadable": (lambda lines: [lines[0], "{", *lines[2:]], "Line 2 .* is not a valid anchor"),
+    "duplicated": (lambda lines: [*lines, lines[-1]], "Line 5 .* does not link to the previous anchor"),
 }
 
 
@@ -286,5 +287,5 @@ def test_daily_check_reports_tampering(audited_org: Organisation, caplog: pytest
     forging.rewrite(audited_org, 3, "nothing happened")
     report = daily_check.run_if_due()
     assert report
-    assert "is not what was anchored" in report.faults[0]
-    assert "is not what was anchored" in caplog.text
+    assert "does not match the anchor" in report.faults[0]
+    assert "does not match the anchor" in caplog.text

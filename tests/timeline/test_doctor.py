@@ -26,40 +26,43 @@ def get_finding_level(substring: str) -> str | None:
 
 def test_anchored_log_is_ok(audited_org: Organisation) -> None:
     write_due_anchors()
-    assert get_finding_level("The record is anchored in") == doctor.OK
+    assert get_finding_level("The audit log is anchored in") == doctor.OK
 
 
 def test_overdue_anchor_is_a_warning(audited_org: Organisation, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert get_finding_level("is not anchored in") is None
+    assert get_finding_level("are not anchored in") is None
     monkeypatch.setattr(doctor, "MAX_ANCHOR_LAG_SECONDS", 0)
-    assert get_finding_level("is not anchored in") == doctor.WARNING
+    assert get_finding_level("are not anchored in") == doctor.WARNING
     write_due_anchors()
     assert writer.find_oldest_unanchored_at() is None
-    assert get_finding_level("is not anchored in") is None
+    assert get_finding_level("are not anchored in") is None
 
 
 def test_unreadable_anchor_file_is_a_warning_and_other_checks_run(audited_org: Organisation, settings: Any) -> None:
     daily_check.run_if_due()
     settings.ANCHOR_FILE.mkdir()
-    assert get_finding_level("cannot be read (Is a directory)") == doctor.WARNING
-    assert get_finding_level("The record was whole at") == doctor.OK
+    assert (
+        get_finding_level(f"Could not read the anchor file {settings.ANCHOR_FILE} (Is a directory)") == doctor.WARNING
+    )
+    assert get_finding_level("Audit log verified at") == doctor.OK
 
 
 def test_rewritten_log_is_an_error_without_waiting_for_daily_check(audited_org: Organisation) -> None:
     write_due_anchors()
     forging.rewrite(audited_org, 3, "nothing happened")
-    assert get_finding_level("as it was anchored at") == doctor.ERROR
+    assert get_finding_level("does not match the anchor written at") == doctor.ERROR
 
 
 def test_daily_check_result_is_reported(audited_org: Organisation, settings: Any) -> None:
     daily_check.run_if_due()
-    assert get_finding_level("The record was whole at") == doctor.OK
+    assert get_finding_level("Audit log verified at") == doctor.OK
+    # The stored result stays until the daily check runs again.
     write_due_anchors()
     forging.truncate_after(audited_org, 5)
-    assert get_finding_level("The record was whole at") == doctor.OK
+    assert get_finding_level("Audit log verified at") == doctor.OK
     settings.ANCHOR_FOLDER.joinpath("self-check.json").unlink()
     daily_check.run_if_due()
-    assert get_finding_level("The newest records are missing") == doctor.ERROR
+    assert get_finding_level("The latest entries are missing") == doctor.ERROR
 
 
 def test_daily_check_runs_again_after_interval(audited_org: Organisation, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -69,16 +72,16 @@ def test_daily_check_runs_again_after_interval(audited_org: Organisation, monkey
 
 
 def test_failing_anchor_webhook_is_a_warning(audited_org: Organisation, settings: Any) -> None:
-    def refuse(url: str, line: bytes) -> None:
-        raise webhooks.DeliveryError("Webhook example.com answered 500.")
+    def fail_delivery(url: str, line: bytes) -> None:
+        raise webhooks.DeliveryError("Webhook example.com returned HTTP 500.")
 
     settings.ANCHOR_WEBHOOKS = ["https://example.com/secret"]
     write_due_anchors()
-    webhooks.deliver_pending(refuse)
-    assert get_finding_level("Webhook example.com answered 500. It is tried again.") == doctor.WARNING
+    webhooks.deliver_pending(fail_delivery)
+    assert get_finding_level("Webhook example.com returned HTTP 500. Delivery will be retried.") == doctor.WARNING
     assert "secret" not in "".join(get_findings())
     webhooks.deliver_pending(lambda url, line: None)
-    assert get_finding_level("example.com took the newest anchors") == doctor.OK
+    assert get_finding_level("Latest anchors delivered to example.com") == doctor.OK
 
 
 @pytest.mark.parametrize(("megabytes", "level"), [(0, doctor.ERROR), (500, doctor.WARNING), (5000, doctor.OK)])
@@ -86,4 +89,4 @@ def test_free_disk_space_sets_finding_level(
     db: None, monkeypatch: pytest.MonkeyPatch, megabytes: int, level: str
 ) -> None:
     monkeypatch.setattr(disk, "get_free_bytes", lambda: megabytes * 1_000_000)
-    assert get_finding_level(f"{megabytes:,} MB are free") == level
+    assert get_finding_level(f"{megabytes:,} MB free") == level

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -46,7 +47,7 @@ def test_chain_verifies_after_erasure_and_reports_redacted_count(erased_person: 
     assert f"{name} noted a first line" in texts
     assert f"Rollback Portal noted thanks,\n{name}: {str(erased_person.pk)[-12:]}@erased.invalid." in texts
     call_command("audit", "verify")
-    assert "3 of them with an erased name" in capsys.readouterr().out
+    assert "(3 with an erased name)" in capsys.readouterr().out
 
 
 def test_exports_from_before_and_after_erasure_verify_offline(
@@ -62,7 +63,7 @@ def test_exports_from_before_and_after_erasure_verify_offline(
     assert verify_record(export_before, "--anchors", settings.ANCHOR_FILE)[0] == 0
     exit_code, output = verify_record(export_after, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 0, output
-    assert f"From 1 records of {audited_org.slug} a name was erased" in output
+    assert re.search(rf"Personal data was erased from 1 records? of {audited_org.slug}", output)
     assert "Ida" not in export_after.read_text()
 
 
@@ -82,7 +83,8 @@ def test_tampering_with_redacted_entry_is_detected(erased_person: Person, tmp_pa
     forged_text = export_path.read_text().replace("noted a first line", "noted no first line")
     export_path.write_text(forged_text)
     exit_code, output = verify_record(export_path)
-    assert (exit_code, "does not say what was left of it" in output) == (1, True), output
+    assert (exit_code, "does not match the erasure digest" in output) == (1, True), output
+    # The same edit in the database is reported at the first redacted entry.
     with forging.unguarded() as cursor:
         cursor.execute(
             "UPDATE timeline_event SET text = replace(text, 'a first', 'no'), body = replace(body, 'a first', 'no'),"
@@ -94,7 +96,7 @@ def test_tampering_with_redacted_entry_is_detected(erased_person: Person, tmp_pa
         fault.seq - 1,
         Event.objects.get(text__contains="Erased person", kind="person.added").seq,
     )
-    assert "does not say what was left" in fault.message
+    assert "does not match the erasure digest" in fault.message
 
 
 def test_partial_export_notes_that_redactions_need_full_log(erased_person: Person, tmp_path: Path) -> None:
@@ -103,7 +105,7 @@ def test_partial_export_notes_that_redactions_need_full_log(erased_person: Perso
     partial_export.write_text("".join(iter_lines(erased_person.organisation, first_event.recorded_at)))
     exit_code, output = verify_record(partial_export)
     assert exit_code == 0, output
-    assert "can only be told from the whole record" in output
+    assert "requires a full export" in output
 
 
 def test_erasure_is_rejected_when_chain_is_broken(audited_org: Organisation) -> None:

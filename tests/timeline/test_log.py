@@ -81,7 +81,7 @@ def test_verify_reports_the_tampered_event(team: Organisation, capsys: Any) -> N
         cursor.execute("ALTER TABLE timeline_event ENABLE TRIGGER event_never_changes")
     with pytest.raises(CommandError) as exc_info:
         call_command("audit", "verify")
-    assert f"number {tampered_event.seq}" in str(exc_info.value)
+    assert f"at entry {tampered_event.seq}." in str(exc_info.value)
 
 
 @given(texts=strategies.lists(strategies.text(max_size=200), min_size=8, max_size=8))

@@ -21,9 +21,9 @@ def get_audit_page(organisation: Organisation) -> str:
 
 
 def test_page_shows_verified_after_daily_check(audited_org: Organisation) -> None:
-    assert "was verified" not in get_audit_page(audited_org)
+    assert "Last verified" not in get_audit_page(audited_org)
     daily_check.run_if_due()
-    assert "was verified" in get_audit_page(audited_org)
+    assert "Last verified" in get_audit_page(audited_org)
 
 
 def test_tampering_warning_is_shown_only_to_affected_organisation(audited_org: Organisation) -> None:
@@ -32,12 +32,12 @@ def test_tampering_warning_is_shown_only_to_affected_organisation(audited_org: O
     write_due_anchors()
     forging.rewrite(audited_org, 3, "nothing happened")
     daily_check.run_if_due()
-    assert "was changed from outside" in get_audit_page(audited_org)
-    assert "was verified" not in get_audit_page(audited_org)
-    assert "was changed from outside" not in get_audit_page(other_org)
-    assert "was verified" in get_audit_page(other_org)
+    assert "Audit log verification failed" in get_audit_page(audited_org)
+    assert "Last verified" not in get_audit_page(audited_org)
+    assert "Audit log verification failed" not in get_audit_page(other_org)
+    assert "Last verified" in get_audit_page(other_org)
 
 
 def test_long_audit_log_links_to_earlier_events(audited_org: Organisation) -> None:
     forging.record_events(audited_org, views.PAGE_SIZE + 1)
-    assert "Show earlier" in get_audit_page(audited_org)
+    assert "Show older" in get_audit_page(audited_org)

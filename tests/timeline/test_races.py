@@ -31,6 +31,11 @@ ROUNDS = 12
 WRITER_COUNT = 8
 EVENTS_PER_WRITER = 20
 
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+FOREIGN_KEY_VIOLATION = "23503"
+IMMUTABLE = "RG011"
+CHANGE_WITHOUT_EVENT = "RG012"
+
 
 @pytest.fixture(scope="module")
 def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
@@ -72,7 +77,7 @@ def poll_for_gaps(team: Organisation, done: ThreadEvent) -> int:
                 "SELECT count(*), coalesce(max(seq), 0) FROM timeline_event WHERE organisation_id = %s", [team.pk]
             )
             count, max_seq = cursor.fetchone()
-        assert count == max_seq, f"{count} records are visible up to number {max_seq}"
+        assert count == max_seq, f"{count} entries are visible, but the highest sequence number is {max_seq}"
         poll_count += 1
     return poll_count
 
@@ -141,7 +146,7 @@ def test_audit_log_stays_valid_under_concurrent_tampering_and_writes(
         outcomes = racer_pool.run_simultaneously(
             *(partial(attack, sql) for sql in attacks), forge, *[partial(write_events, [team], 0)] * (WRITER_COUNT - 4)
         )
-        assert [outcome.error_code for outcome in outcomes] == ["RG011"] * len(attacks) + [""] * (WRITER_COUNT - 3)
+        assert [outcome.error_code for outcome in outcomes] == [IMMUTABLE] * len(attacks) + [""] * (WRITER_COUNT - 3)
     count = Event.objects.filter(organisation=team).count()
     assert verify_chain(team.pk) == (count, None)
 
@@ -160,6 +165,7 @@ def test_event_from_another_transaction_does_not_cover_a_change(
     service = ServiceFactory(organisation=teams[0])
     environment = EnvironmentFactory(service=service)
     incidents = [IncidentFactory(environment=environment) for _ in range(WRITER_COUNT)]
+    # Even-numbered writers record an event and succeed. Odd-numbered writers do not, and are rejected.
     for number in range(ROUNDS):
         target_states = ["investigating" if number % 2 else "identified", "identified"] * (WRITER_COUNT // 2)
         actions = [
@@ -167,9 +173,10 @@ def test_event_from_another_transaction_does_not_cover_a_change(
             for index, (incident, state) in enumerate(zip(incidents, target_states, strict=True))
         ]
         outcomes = racer_pool.run_simultaneously(*actions)
-        assert [outcome.error_code for outcome in outcomes] == ["", "RG012"] * (WRITER_COUNT // 2)
+        assert [outcome.error_code for outcome in outcomes] == ["", CHANGE_WITHOUT_EVENT] * (WRITER_COUNT // 2)
         states = [Incident.objects.get(pk=row.pk).state for row in incidents]
         assert states == [target_states[0], "investigating"] * (WRITER_COUNT // 2)
+    # The same holds when the two transactions overlap.
     for number in range(ROUNDS):
         audited_outcome, unaudited_outcome = racer_pool.run_interleaved(
             number,
@@ -177,7 +184,7 @@ def test_event_from_another_transaction_does_not_cover_a_change(
             partial(force_state, incidents[1], "identified", audited=False),
         )
         assert audited_outcome
-        assert unaudited_outcome.error_code == "RG012"
+        assert unaudited_outcome.error_code == CHANGE_WITHOUT_EVENT
 
 
 def test_moving_a_row_never_creates_cross_tenant_reference(racer_pool: RacePool, teams: list[Organisation]) -> None:
@@ -190,7 +197,7 @@ def test_moving_a_row_never_creates_cross_tenant_reference(racer_pool: RacePool,
         move = partial(Service.objects.filter(pk=service.pk).update, organisation=other_org)
         refer_outcome, move_outcome = racer_pool.run_interleaved(number, refer, move)
         assert bool(refer_outcome) != bool(move_outcome)
-        assert collect_error_codes([refer_outcome, move_outcome]) == {"23503"}
+        assert collect_error_codes([refer_outcome, move_outcome]) == {FOREIGN_KEY_VIOLATION}
         win_counts["moved" if move_outcome else "referred"] += 1
     assert min(win_counts.values()) >= ROUNDS // 2, win_counts
     for environment in Environment.objects.select_related("service"):
@@ -210,5 +217,5 @@ def test_concurrent_cross_tenant_references_are_all_rejected(racer_pool: RacePoo
     ]
     for _ in range(ROUNDS):
         outcomes = racer_pool.run_simultaneously(*cross_tenant_writes * (WRITER_COUNT // len(cross_tenant_writes)))
-        assert collect_error_codes(outcomes) == {"23503"}
+        assert collect_error_codes(outcomes) == {FOREIGN_KEY_VIOLATION}
         assert not any(outcomes)

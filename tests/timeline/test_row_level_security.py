@@ -41,7 +41,7 @@ def get_tenant_setting() -> str:
 def test_every_tenant_table_has_row_level_security(db: None) -> None:
     with connection.cursor() as cursor:
         cursor.execute(row_security.UNPROTECTED_TABLES_SQL)
-        assert cursor.fetchall() == [], "Add RaiseSecondWall() to the migration that adds the table."
+        assert cursor.fetchall() == [], "Add EnableRowLevelSecurity() to the migration that adds the table."
         cursor.execute("SELECT relname::text FROM pg_class WHERE relrowsecurity")
         protected_tables = {name for (name,) in cursor.fetchall()}
     assert protected_tables >= {name for name, is_tenant_scoped in get_project_tables().items() if is_tenant_scoped}
@@ -90,7 +90,7 @@ def test_bypass_is_temporary_and_restored_after_error(two_incidents: tuple[Incid
         connection.cursor() as cursor,
     ):
         cursor.execute("SELECT nonsense")
-    assert get_tenant_setting() == str(own_row.organisation_id), "a deed that failed leaves it as it was"
+    assert get_tenant_setting() == str(own_row.organisation_id), "the tenant is restored after an error"
     assert Incident.objects.count() == 1
     row_security.clear_tenant()
     assert get_tenant_setting() == ""
@@ -124,7 +124,7 @@ def test_global_freeze_applies_to_all_tenants(db: None) -> None:
         FreezeSwitch.objects.get_or_create(organisation_id=environment.organisation_id, environment=environment)
     row_security.set_tenant(own_row.organisation_id)
     person = PersonFactory(organisation=own_row.organisation)
-    freeze_all(own_row.organisation, by=person, stops="rollbacks", reason="Everything burns")
+    freeze_all(own_row.organisation, by=person, stops="rollbacks", reason="Global outage")
     row_security.clear_tenant()
     assert set(FreezeSwitch.objects.values_list("frozen", flat=True)) == {True}
     assert Organisation.objects.count() == 2
@@ -154,7 +154,7 @@ def test_clearing_tenant_tolerates_lost_connection(transactional_db: None) -> No
     row_security.set_tenant(incident.organisation_id)
     connection.connection.close()
     row_security.clear_tenant()
-    assert Incident.objects.count() == 1, "on a connection of its own"
+    assert Incident.objects.count() == 1, "the query runs on a new connection"
     assert get_tenant_setting() == ""
 
 

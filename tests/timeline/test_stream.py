@@ -107,7 +107,7 @@ def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monke
         assert (await asyncio.wait(hub.get_hub().tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED))[0]
 
     run_async(story)
-    eventually(lambda: count_listeners() == 0, within=10, description="the end of the line")
+    eventually(lambda: count_listeners() == 0, within=10, description="the listener to disconnect")
 
 
 def count_listeners() -> int:
@@ -203,6 +203,7 @@ def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stre
                 id_line, data_line = frame.split("\n")[:2]
                 received.append((int(id_line[4:]), data_line[6:]))
 
+        # Ten events are replayed in pages of three, then five more arrive live.
         await read(10)
         for number in range(10, 15):
             await sync_to_async(record_word)(topic.organisation_id, f"w{number}")
@@ -210,6 +211,7 @@ def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stre
         assert [text.split()[-1] for _, text in received] == [f"w{number}" for number in range(15)]
         assert [seq for seq, _ in received] == sorted({seq for seq, _ in received})
         await frames.aclose()  # type: ignore[attr-defined]
+        # Resuming after w11 continues with w12.
         resumed_stream = stream._stream_events(items_topic, received[11][0], lambda: True, list_events_after)
         frame = await wait_for_frame(resumed_stream, lambda frame: frame.startswith("id: "))
         assert frame.endswith("w12\n\n")

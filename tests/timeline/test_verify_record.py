@@ -60,11 +60,11 @@ def test_intact_export_verifies(full_export: Path, settings: Any) -> None:
     )
     assert exit_code == 0, output
     assert "WHOLE" in output
-    assert "1 anchor lies on its chain" in output
-    assert "library cryptography is not installed" in output
+    assert "1 anchor verified" in output
+    assert "cryptography package is not installed" in output
     exit_code, output = verify_record(full_export)
     assert exit_code == 0, output
-    assert "No anchors were given" in output
+    assert "No anchors provided" in output
 
 
 def test_partial_export_reports_its_range_and_is_checked_against_anchors(
@@ -78,8 +78,9 @@ def test_partial_export_reports_its_range_and_is_checked_against_anchors(
     partial_export.write_text("".join(iter_lines(audited_org, events[4].recorded_at, events[-1].recorded_at)))
     exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 0, output
-    assert f"these are numbers 5 to {len(events) - 1}, not the whole record" in output
-    assert "1 anchor lies on its chain" in output
+    assert f"Partial export of {audited_org.slug}: records 5 to {len(events) - 1}." in output
+    assert "1 anchor verified" in output
+    # Forge a header that claims the export follows the anchored record with a different hash.
     header_line, *event_lines = partial_export.read_text().splitlines()
     later_lines = [line for line in event_lines if json.loads(line)["seq"] > anchored_seq]
     forged_header = {
@@ -90,7 +91,7 @@ def test_partial_export_reports_its_range_and_is_checked_against_anchors(
     }
     partial_export.write_text("\n".join([json.dumps(forged_header), *later_lines]))
     exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
-    assert (exit_code, "it does not follow what was anchored" in output) == (1, True), output
+    assert (exit_code, "the header does not match the anchor" in output) == (1, True), output
 
 
 def test_empty_period_exports_no_records_and_inverted_period_is_rejected(
@@ -109,19 +110,21 @@ def test_signatures_are_checked_when_cryptography_is_installed(full_export: Path
     args = (full_export, "--anchors", settings.ANCHOR_FILE, "--public-key")
     exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
     assert exit_code == 0, output
-    assert "Every anchor is signed by a key that was given" in output
+    assert "All anchor signatures are valid" in output
+    # Deleting the key file generates a new key, which did not sign the anchors.
     settings.ANCHOR_KEY_FILE.unlink()
     exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
     assert exit_code == 1
     assert "line 1" in output
-    assert "signed by a key that was not given" in output
+    assert "signed by an unknown key" in output
+    # Anchor again with the new key, then modify the signed line.
     settings.ANCHOR_FILE.unlink()
     write_due_anchors()
     forged_text = settings.ANCHOR_FILE.read_text().replace('"slug":"', '"slug":"x')
     settings.ANCHOR_FILE.write_text(forged_text)
     exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
     assert exit_code == 1
-    assert "has a signature that does not fit" in output
+    assert "has an invalid signature" in output
 
 
 def _tamper_with_text(lines: list[str]) -> list[str]:
@@ -138,17 +141,17 @@ def _truncate_and_adjust_header(lines: list[str]) -> list[str]:
 
 
 ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
-    "text changed": (_tamper_with_text, "line 6, number 5 of {slug}: its hash does not fit its content"),
-    "line removed": (lambda lines: [*lines[:5], *lines[6:]], "line 6, number 5 of {slug}: it is missing; number 6"),
-    "reordered": (lambda lines: [*lines[:5], lines[6], lines[5], *lines[7:]], "line 6, number 5 of {slug}"),
-    "tail cut": (lambda lines: lines[:-2], "number {last} of {slug}: it is missing"),
-    "tail cut and promise kept": (
+    "text changed": (_tamper_with_text, "line 6, record 5 of {slug}: hash does not match the content"),
+    "line removed": (lambda lines: [*lines[:5], *lines[6:]], "line 6, record 5 of {slug}: missing; found record 6"),
+    "reordered": (lambda lines: [*lines[:5], lines[6], lines[5], *lines[7:]], "line 6, record 5 of {slug}"),
+    "truncated": (lambda lines: lines[:-2], "record {last} of {slug}: missing"),
+    "truncated with matching header": (
         _truncate_and_adjust_header,
-        "number {last} of {slug}: it is missing, with everything after it",
+        "record {last} of {slug}: missing, along with all later records",
     ),
-    "not JSON": (lambda lines: [*lines[:5], "{", *lines[6:]], "line 6 of .* cannot be read as JSON"),
-    "not a record": (lambda lines: [*lines[:5], "{}", *lines[6:]], "line 6, number 5 of {slug}: it is not a record"),
-    "beginning cut": (lambda lines: lines[1:], "line 1: the export does not begin by saying what it is"),
+    "not JSON": (lambda lines: [*lines[:5], "{", *lines[6:]], "line 6 of .* is not valid JSON"),
+    "not a record": (lambda lines: [*lines[:5], "{}", *lines[6:]], "line 6, record 5 of {slug}: malformed record"),
+    "header removed": (lambda lines: lines[1:], "line 1: missing .* header"),
 }
 
 
@@ -177,8 +180,8 @@ def test_fully_rewritten_chain_is_detected_by_anchor(
     assert verify_record(forged_export)[0] == 0
     exit_code, output = verify_record(forged_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 1
-    assert f"number {anchored_seq + 3} of {audited_org.slug}: it is not what was anchored" in output
-    assert f"something after number {anchored_seq} was rewritten" in output
+    assert f"record {anchored_seq + 3} of {audited_org.slug}: does not match the anchor" in output
+    assert f"modified after record {anchored_seq}." in output
 
 
 def test_missing_and_unreadable_anchors_are_reported(
@@ -196,7 +199,8 @@ def test_missing_and_unreadable_anchors_are_reported(
     assert (exit_code, "line 2" in output, "lines are missing" in output) == (1, True, True), output
     settings.ANCHOR_FILE.write_text("".join(lines[:1]) + "{\n")
     exit_code, output = verify_record(export_path, "--anchors", settings.ANCHOR_FILE)
-    assert (exit_code, "line 2" in output, "cannot be read" in output) == (1, True, True), output
+    assert (exit_code, "line 2" in output, "is not valid JSON" in output) == (1, True, True), output
+    # Usage errors exit with code 2.
     assert verify_record(export_path, "--anchors", tmp_path / "nowhere")[0] == 2
     assert verify_record(export_path, "--public-key", "short")[0] == 2
 
@@ -209,7 +213,7 @@ def test_all_organisations_can_be_exported_to_one_file(audited_org: Organisation
     path.write_text(capsys.readouterr().out)
     exit_code, output = verify_record(path, "--anchors", settings.ANCHOR_FILE, "--all")
     assert exit_code == 0, output
-    assert "of 2 organisations" in output
+    assert "from 2 organisations" in output
     single_export = export(other_org, settings.ANCHOR_FILE.with_name("alone.jsonl"))
     assert verify_record(single_export, "--anchors", settings.ANCHOR_FILE)[0] == 0
     exit_code, output = verify_record(single_export, "--anchors", settings.ANCHOR_FILE, "--all")
@@ -218,9 +222,9 @@ def test_all_organisations_can_be_exported_to_one_file(audited_org: Organisation
 
 
 def test_export_rejects_unknown_organisation_and_unwritable_path(team: Organisation, tmp_path: Path) -> None:
-    with pytest.raises(CommandError, match="There is no organisation"):
+    with pytest.raises(CommandError, match="“nobody” not found"):
         call_command("audit", "export", "--organisation", "nobody")
-    with pytest.raises(CommandError, match="could not be written"):
+    with pytest.raises(CommandError, match="Could not write"):
         call_command("audit", "export", "--output", str(tmp_path / "no folder" / "x"))
 
 

@@ -33,7 +33,7 @@ def main() -> int:
     parser.add_argument("--data-dir", type=Path, default=Path(".data-demo"))
     parser.add_argument("--url", default="http://localhost:8000")
     parser.add_argument("--minutes", type=float, default=10)
-    parser.add_argument("--claims", type=int, default=0, help="go on until so many were heard")
+    parser.add_argument("--claims", type=int, default=0, help="continue until this many claims have been checked")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9))
     args = parser.parse_args()
     print(f"seed {args.seed}", flush=True)
@@ -87,7 +87,7 @@ def _sign_in(browser: httpx.Client, data_dir: Path) -> None:
     password = (data_dir / "demo-password").read_text().strip()
     fields = {"login": PERSON, "password": password, "csrfmiddlewaretoken": csrf_match[1]}
     response = browser.post("/accounts/login/", data=fields, headers={"Referer": str(browser.base_url)})
-    assert "/login" not in str(response.url), "The demo did not let us in."
+    assert "/login" not in str(response.url), "Could not sign in to the demo."
 
 
 if __name__ == "__main__":

@@ -29,11 +29,11 @@ class Audit:
             self.stale_ages.append(age)
             if age > MAX_STALE_SECONDS:
                 self.false_claims.append(
-                    f"{claim.source} says {claim.subject}: {claim.reported}, {age:.0f} s after the last change"
+                    f"{claim.source} reports {claim.subject}: {claim.reported}, {age:.0f}s after the last change"
                 )
 
     def __str__(self) -> str:
         return (
-            f"{self.claim_count} claims, {len(self.false_claims)} false, {len(self.stale_ages)} stale for at most "
-            f"{max(self.stale_ages, default=0):.1f} s, {self.unknown_count} said to be unknown"
+            f"{self.claim_count} claims, {len(self.false_claims)} false, {len(self.stale_ages)} stale for at "
+            f"most {max(self.stale_ages, default=0):.1f}s, {self.unknown_count} reported as unknown"
         )

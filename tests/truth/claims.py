@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.truth.world import ProductionState
 
-HEALTHY_RE = re.compile(r">\s*In order\s*<")
+HEALTHY_RE = re.compile(r">\s*Healthy\s*<")
 LIVE_VERSION_RE = re.compile(r"data-live[^>]*>([^<]+)<")
 
 
@@ -49,7 +49,7 @@ def collect_claims(
 def _extract_api_claims(environment: Mapping[str, Any], state: ProductionState) -> Iterator[Claim]:
     live, source = environment["live"], "GET /services"
     if live is None or not live["is_current"]:
-        yield Claim(source, "live", "not known", None)
+        yield Claim(source, "live", "unknown", None)
         return
     yield Claim(source, "live", live["reference"], live["reference"] == state.latest)
     yield Claim(source, "share", live["percent"], live["percent"] == state.percent)
@@ -64,4 +64,4 @@ def _extract_page_claims(path: str, html: str, versions: Mapping[str, str], stat
         pinned = "data-pinned" in html
         yield Claim(path, "pinned", pinned, pinned == state.pinned)
     if HEALTHY_RE.search(html):
-        yield Claim(path, "health", "in order", not state.broken)
+        yield Claim(path, "health", "healthy", not state.broken)

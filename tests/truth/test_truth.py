@@ -33,6 +33,7 @@ def test_pages_and_api_match_provider_state_after_random_changes(
     EnvironmentFactory(service=ServiceFactory(organisation=team, slug="portal"), connections={"hosting": connection})
     api_client, browser = Client(headers=TokenFactory(person=person, scopes=("read",)).header), sign_in(person)
     seed = random.randrange(10**9)
+    # `changed_at` is far in the past, so a wrong claim counts as false instead of stale.
     world, audit = SimulatedProject(simulators, "prj_portal", random.Random(seed)), Audit(changed_at=-1000.0)
     history = [f"seed {seed}"]
 

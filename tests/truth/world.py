@@ -70,7 +70,7 @@ class SimulatedProject:
         self._end_rolling()
         target = self._pick_other_deployment()
         self.outside.run_action("vercel", "move", project=self.project, deployment=target)
-        return f"the addresses were switched to {target}"
+        return f"the aliases were switched to {target}"
 
     def promote(self) -> str:
         """Promote another deployment at the provider."""
@@ -83,10 +83,10 @@ class SimulatedProject:
     def toggle_rolling_release(self) -> str:
         """Start a rolling release, or abort the one in progress."""
         if self._end_rolling():
-            return "the rolling release was given up"
+            return "the rolling release was aborted"
         candidate, percent = self._pick_other_deployment(), self.rng.choice([5, 25, 50])
         self.outside.update_settings("vercel", rolling_release={"deployment": candidate, "percent": percent})
-        return f"{candidate} gets {percent} % of the visitors"
+        return f"{candidate} receives {percent}% of traffic"
 
     def randomise_auto_promotion(self) -> str:
         """Enable or disable automatic promotion; build instead if a rollback has pinned the project."""
@@ -111,7 +111,7 @@ class SimulatedProject:
         target = self._pick_other_deployment(served=verb == "rollback")
         self._call_api("POST", f"/{api_version}/projects/{self.project}/{verb}/{target}")
         self.outside.run_action("vercel", "arrive")
-        return f"{verb} to {target} at the host"
+        return f"{verb} to {target} at the hosting provider"
 
     def _pick_other_deployment(self, *, served: bool = False) -> str:
         """Return a deployment that is not serving production; with `served`, one that previously did."""
