@@ -4,7 +4,7 @@ slug: derrimut-convex-rollback
 name: Derrimut Convex rollback
 summary: Redeploys the backend functions and schema of a previous release. Data is not changed.
 owner: Engineering Lead
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [convex]
@@ -13,12 +13,12 @@ links:
   - {title: Convex backup and restore, url: "https://docs.convex.dev/database/backup-restore"}
 contacts:
   - {name: Convex, reason: pipeline deployment failures, email: support@convex.dev}
-fits: {organisations: [derrimut]}
+applies_to: {organisations: [derrimut]}
 
 recovery:
-  usual_minutes: 10
+  expected_minutes: 10
   downtime_minutes: 2
-  reach: application
+  scope: application
   data_loss: never
   impact: Backend functions and schema revert to the previous release.
   best_for: Backend functions that fail or return incorrect results since the last release.
@@ -26,7 +26,7 @@ when_to_use:
   - The frontend is healthy, but backend functions have been failing since the last release.
 when_not_to_use:
   - Documents written by the new release do not match the old schema. Convex will reject the deployment.
-safeguards:
+preconditions:
   - Current data is compatible with the previous schema.
 
 target_minutes: 45
@@ -37,12 +37,12 @@ approvals: {any_of: [engineering-lead, cto], due_minutes: 5}
 steps:
   - name: Export a data snapshot               # before the schema changes
     use: backend.export_snapshot
-    gives_up_seconds: 600
+    timeout_seconds: 600
   - name: Redeploy the previous functions
     use: backend.redeploy
     with: {commit: "{target.commit}"}
-    gives_up_seconds: 900
-    losses:
+    timeout_seconds: 900
+    data_loss:
       - name: schema
         text: The schema is also rolled back. Fields added in the newer release can no longer be written.
   - name: Check backend health

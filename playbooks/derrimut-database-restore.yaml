@@ -5,7 +5,7 @@ name: Derrimut database restore
 summary: >-
   Enables maintenance mode, backs up the current data, restores a snapshot, and disables maintenance mode.
 owner: CTO
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [convex, database, restore]
@@ -15,12 +15,12 @@ links:
 contacts:
   - {name: CTO, role: cto, reason: approves every restore}
   - {name: Convex, reason: stalled restores, email: support@convex.dev}
-fits: {organisations: [derrimut]}
+applies_to: {organisations: [derrimut]}
 
 recovery:
-  usual_minutes: 30
+  expected_minutes: 30
   downtime_minutes: 20
-  reach: data
+  scope: data
   data_loss: always
   impact: All member activity after the snapshot is lost.
   best_for: Corrupted or lost data.
@@ -29,8 +29,8 @@ when_to_use:
 when_not_to_use:
   - The issue is limited to code and the data is intact.
 decisions:
-  - {issue: Database corruption, wrong: [data], severity: P0}
-safeguards:
+  - {issue: Database corruption, symptoms: [data], severity: P0}
+preconditions:
   - The maintenance page is included in the live deployment.
 
 target_minutes: 60
@@ -47,28 +47,28 @@ steps:
   - name: Enable maintenance mode
     use: hosting.maintenance_on
     with: {page: /maintenance.html}
-    turns_on: maintenance
+    enables: maintenance
   - name: Announce the restore
     use: chat.post
     with: {text: "Database restore in progress. Estimated duration: 30 minutes. {rollback.url}"}
     on_failure: continue
   - name: Back up the current data
     use: backend.export_snapshot
-    gives_up_seconds: 300
+    timeout_seconds: 300
   - name: Restore the snapshot                      # the plan shows the data loss window
     use: backend.import_snapshot
     with: {snapshot: "{inputs.snapshot}"}
-    gives_up_seconds: 1500
+    timeout_seconds: 1500
   - name: Check that members can be queried
     check: {use: backend.query, with: {function: "users:count"}, within_seconds: 120}
   - name: Verify the restored data                  # against the snapshot, not the current state
-    human: >-
+    manual: >-
       Spot-check members, active memberships, and the last orders placed before the snapshot.
     expect: All data from before the snapshot is present and correct. Later orders are missing.
     evidence: true
   - name: Disable maintenance mode
     use: hosting.maintenance_off
-    turns_off: maintenance
+    disables: maintenance
   - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
   - name: Announce completion
@@ -105,4 +105,4 @@ checklists:
       - {text: Identify the affected members., role: engineering-lead, due_minutes: 120}
       - {text: Plan the recovery of the lost data., role: engineering-lead, due_minutes: 240}
       - {text: Notify stakeholders of the data loss., role: cto, due_minutes: 240}
-records: [Incident ticket]
+documentation_tasks: [Incident ticket]

@@ -5,23 +5,23 @@ name: Derrimut environment variable rollback
 summary: Restores the previous value of one environment variable and redeploys.
 keeps_release: true
 owner: Engineering Lead
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [vercel, settings]
-fits: {organisations: [derrimut]}
+applies_to: {organisations: [derrimut]}
 
 recovery:
-  usual_minutes: 5
+  expected_minutes: 5
   downtime_minutes: 0
-  reach: settings
+  scope: settings
   data_loss: never
   impact: One environment variable reverts to its previous value.
   best_for: Failures caused by an environment variable change.
 when_to_use:
   - An environment variable change caused the incident.
 decisions:
-  - {issue: Simple configuration error, wrong: [settings], severity: P2}
+  - {issue: Simple configuration error, symptoms: [settings], severity: P2}
 
 target_minutes: 45
 rto_minutes: 60
@@ -38,7 +38,7 @@ steps:
   - name: Redeploy
     use: hosting.redeploy
     with: {deployment: "{previous.reference}", until: built}
-    gives_up_seconds: 900
+    timeout_seconds: 900
   - name: Promote the new build                     # required if production was rolled back earlier
     use: hosting.promote_build
   - name: Check that the live build uses the restored value
@@ -47,7 +47,7 @@ steps:
     check: {path: /api/health, status: 200, within_seconds: 180}
   - name: Check that the error rate is below 1%
     check: {use: errors.error_rate, with: {window_minutes: 1, below: 1}, within_seconds: 600}
-    usual_seconds: 120                              # only requests after the change count
+    expected_seconds: 120                              # only requests after the change count
 
 checklists:
   - title: After the change

@@ -4,7 +4,7 @@ slug: derrimut-vercel-rollback
 name: Derrimut Vercel rollback
 summary: Reverts the application code to the previous version in about 5 minutes. The database is not changed.
 owner: Engineering Lead
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 31
 language: en-AU
 tags: [vercel]
@@ -18,12 +18,12 @@ contacts:
   - {name: CTO, role: cto, reason: approves all database restores}
   - {name: On-call engineer, role: on-call-engineer, reason: notified of every P0}
   - {name: Engineering, reason: team mailing list, email: engineering@derrimut.example}
-fits: {organisations: [derrimut]}
+applies_to: {organisations: [derrimut]}
 
 recovery:
-  usual_minutes: 5
+  expected_minutes: 5
   downtime_minutes: 1
-  reach: application
+  scope: application
   data_loss: never
   impact: Application code reverts to the previous version.
   best_for: Any regression introduced by the last release.
@@ -37,20 +37,20 @@ when_not_to_use:
 
 triggers:
   - {text: High error rate, signal: error_rate_percent, above: 10, for_minutes: 15, use: errors.error_rate}
-  - {text: High latency, signal: p95_milliseconds, above_usual_percent: 100, for_minutes: 15, use: errors.latency_p95}
+  - {text: High latency, signal: p95_milliseconds, above_baseline_percent: 100, for_minutes: 15, use: errors.latency_p95}
   - {text: Payment failures, signal: payment_failure_percent, above: 50}
   - Members see incorrect data.
 decisions:                                          # the team's decision matrix
-  - {issue: Site completely down, wrong: [outage], severity: P0}
-  - {issue: Security vulnerability, wrong: [security], severity: P0}
-  - {issue: Complete payment failure, wrong: [payments], severity: P0}
-  - {issue: Sign-in outage, wrong: [sign-in], severity: P0}
-  - {issue: Error rate above 10%, wrong: [errors], severity: P1}
-  - {issue: Major feature broken, wrong: [feature], above_percent: 10, severity: P1}
-  - {issue: Performance degradation, wrong: [slow], severity: P1}
-  - {issue: Minor feature broken, wrong: [feature], up_to_percent: 10, severity: P2, choose: hotfix}
-  - {issue: Cosmetic issue, wrong: [appearance], severity: P2, choose: later}
-safeguards:
+  - {issue: Site completely down, symptoms: [outage], severity: P0}
+  - {issue: Security vulnerability, symptoms: [security], severity: P0}
+  - {issue: Complete payment failure, symptoms: [payments], severity: P0}
+  - {issue: Sign-in outage, symptoms: [sign-in], severity: P0}
+  - {issue: Error rate above 10%, symptoms: [errors], severity: P1}
+  - {issue: Major feature broken, symptoms: [feature], above_percent: 10, severity: P1}
+  - {issue: Performance degradation, symptoms: [slow], severity: P1}
+  - {issue: Minor feature broken, symptoms: [feature], up_to_percent: 10, severity: P2, recommendation: hotfix}
+  - {issue: Cosmetic issue, symptoms: [appearance], severity: P2, recommendation: later}
+preconditions:
   - The target deployment succeeded, predates the issue, has served production traffic, and passed preview review.
 
 target_minutes: 15
@@ -61,7 +61,7 @@ approvals:
   any_of: [engineering-lead, cto]
   due_minutes: 5
   by_severity:
-    P0: {all_of: [], told_after: [engineering-lead, cto, on-call-engineer]}  # start immediately, notify afterwards
+    P0: {all_of: [], notify_afterwards: [engineering-lead, cto, on-call-engineer]}  # start immediately, notify afterwards
 
 inputs:
   impact: {title: Member impact, default: some pages may not load for a minute}
@@ -89,7 +89,7 @@ steps:
   - name: Check the payment provider
     check: {use: payments.balance, within_seconds: 30}
 
-if_it_fails: derrimut-convex-rollback
+fallback_playbook: derrimut-convex-rollback
 verification:
   - title: Error rates
     from_minutes: 1
@@ -150,4 +150,4 @@ checklists:
       - {text: "Hold the post-mortem with engineering and the product lead, covering root cause and prevention.", role: engineering-lead, due_minutes: 1440}
       - {text: Update the documentation and the knowledge base., role: engineering-lead, due_business_days: 3}
       - {text: "Fix the issue, test in staging, and deploy with monitoring.", role: engineering-lead, due_business_days: 5}
-records: [Incident ticket]
+documentation_tasks: [Incident ticket]

@@ -4,7 +4,7 @@ slug: partpulse-dashboard-rollback
 name: PartPulse dashboard rollback
 summary: Rolls back to the last known-good deployment. Rollbacks are blameless.
 owner: Governance Liaison
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 91                               # quarterly
 drill_every_days: 91                                # in staging first
 language: en
@@ -18,12 +18,12 @@ links:
 contacts:
   - {name: Human owner, role: human-owner, reason: accountable for production}
   - {name: On-call engineer, role: on-call-engineer, reason: first point of contact}
-fits: {organisations: [partpulse]}
+applies_to: {organisations: [partpulse]}
 
 recovery:
-  usual_minutes: 5
+  expected_minutes: 5
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The entire application reverts by one release.
   best_for: Emergencies.
@@ -38,16 +38,16 @@ when_not_to_use:
 triggers:
   - {text: Elevated error rate, signal: error_rate_percent, above: 5, level: warning}
   - {text: High error rate, signal: error_rate_percent, above: 10, level: critical}
-  - {text: High latency, signal: p95_milliseconds, above_usual_percent: 100, level: warning}
+  - {text: High latency, signal: p95_milliseconds, above_baseline_percent: 100, level: warning}
   - {text: Sign-in failures, signal: sign_in_failure_percent, above: 1, level: critical, use: errors.error_rate, with: {query: "transaction:*auth*"}}
 decisions:
-  - {issue: Application or sign-in outage, wrong: [outage, sign-in], severity: P0}
-  - {issue: Security vulnerability in the release, wrong: [security], severity: P0}
-  - {issue: Core feature broken, wrong: [feature, errors, slow], above_percent: 50, severity: P1}
-  - {issue: "Minor bug that takes over 4 hours to fix", wrong: [feature, errors, slow], up_to_percent: 50, fix_above_minutes: 240, severity: P2}
-  - {issue: "Minor bug that affects operations", wrong: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P2}  # percentages are assumed
-  - {issue: "Minor bug with no workaround", wrong: [feature, errors, slow], up_to_percent: 50, no_workaround: true, severity: P2}
-safeguards:
+  - {issue: Application or sign-in outage, symptoms: [outage, sign-in], severity: P0}
+  - {issue: Security vulnerability in the release, symptoms: [security], severity: P0}
+  - {issue: Core feature broken, symptoms: [feature, errors, slow], above_percent: 50, severity: P1}
+  - {issue: "Minor bug that takes over 4 hours to fix", symptoms: [feature, errors, slow], up_to_percent: 50, fix_above_minutes: 240, severity: P2}
+  - {issue: "Minor bug that affects operations", symptoms: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P2}  # percentages are assumed
+  - {issue: "Minor bug with no workaround", symptoms: [feature, errors, slow], up_to_percent: 50, no_workaround: true, severity: P2}
+preconditions:
   - The release was tested in staging with production-like data.
   - The deployment checklist was completed before the release.
   - The responder has access to Vercel, GitHub and the database.
@@ -58,7 +58,7 @@ rto_minutes: 60
 approvals:
   any_of: [human-owner, on-call-engineer, team-lead]
   due_minutes: 5
-  ladder: [{minutes: 5, roles: [human-owner]}, {minutes: 10, roles: [engineering-lead]}]
+  escalation_policy: [{minutes: 5, roles: [human-owner]}, {minutes: 10, roles: [engineering-lead]}]
 
 steps:
   - name: Roll back to the last known-good deployment
@@ -85,7 +85,7 @@ steps:
     only_if: incident.externally_visible
     on_failure: continue
 
-if_it_fails: partpulse-git-rollback
+fallback_playbook: partpulse-git-rollback
 verification:
   - title: Basic health
     from_minutes: 0
@@ -137,4 +137,4 @@ checklists:
       - {text: Notify stakeholders when the new version is redeployed., role: human-owner, due_business_days: 5}
       - {text: Obtain a new approval. The original defect is still open., role: human-owner}
       - {text: Update this playbook with the lessons learned., role: governance-liaison, due_business_days: 5}
-records: [Defect ticket (keep it open)]
+documentation_tasks: [Defect ticket (keep it open)]

@@ -6,7 +6,7 @@ summary: >-
   Applies a manually written reverse migration, or restores the database to a point in time before the corruption.
   High risk; prefer a forward fix where possible.
 owner: Governance Liaison
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 91
 language: en
 tags: [database, prisma, supabase]
@@ -14,12 +14,12 @@ links:
   - {title: Prisma down migrations, url: "https://www.prisma.io/docs/orm/prisma-migrate/workflows/generating-down-migrations"}
 contacts:
   - {name: Supabase, reason: stalled restores, url: "https://supabase.com/dashboard/support/new"}
-fits: {organisations: [partpulse]}
+applies_to: {organisations: [partpulse]}
 
 recovery:
-  usual_minutes: 30
+  expected_minutes: 30
   downtime_minutes: 20
-  reach: data
+  scope: data
   data_loss: possible
   impact: A restore loses all data written after the selected time.
   best_for: Data corruption, or a schema change that breaks the application.
@@ -28,8 +28,8 @@ when_to_use:
 when_not_to_use:
   - A forward fix is possible. Reverting a migration can cause data loss.
 decisions:
-  - {issue: Data corruption, wrong: [data], severity: P0}
-safeguards:
+  - {issue: Data corruption, symptoms: [data], severity: P0}
+preconditions:
   - The reverse migration only adds or renames, and was tested in staging.
   - A pre-migration backup exists.
 
@@ -48,10 +48,10 @@ steps:
   - name: List applied migrations          # npx prisma migrate status
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: status}}
-    gives_up_seconds: 180
+    timeout_seconds: 180
     only_if: inputs.method is reverse migration
   - name: Write the reverse migration
-    human: >-
+    manual: >-
       Find the migration in the previous step's workflow log. Create an empty migration with
       “npx prisma migrate dev --create-only”, add the SQL that reverses the change, merge it, and link the pull request.
     evidence: true
@@ -63,7 +63,7 @@ steps:
   - name: Apply the reverse migration               # checks status, deploys, then reads the schema
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: deploy}}
-    gives_up_seconds: 600
+    timeout_seconds: 600
     only_if: inputs.method is reverse migration
   - name: Roll back the application to match the restore  # restored data has the pre-migration schema
     use: hosting.rollback
@@ -72,14 +72,14 @@ steps:
   - name: Restore the database
     use: database.restore_to_time
     with: {time: "{inputs.moment}", restore_point: "before-{incident.number}"}
-    gives_up_seconds: 2400
+    timeout_seconds: 2400
     only_if: inputs.method is restore
   - name: Check database health
     check: {use: database.health, with: {services: [db, rest]}, within_seconds: 120}
   - name: Validate the schema and data            # npx prisma db pull, and the validation queries
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: verify}}
-    gives_up_seconds: 300
+    timeout_seconds: 300
   - name: Check the health endpoint
     check: {path: /api/health, status: 200, within_seconds: 180}
   - name: Notify the team
@@ -93,6 +93,6 @@ checklists:
       - text: Compare the schema (npx prisma db pull) and run the validation queries.
         role: technical-lead
         due_minutes: 30
-        proven_by: Validate the schema and data
+        verified_by: Validate the schema and data
       - {text: Recent transactions and user data are intact up to the restore time., due_minutes: 60}
       - {text: Notify all users who lost data., role: human-owner, due_minutes: 240}

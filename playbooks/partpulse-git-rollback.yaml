@@ -6,19 +6,19 @@ summary: >-
   Removes the release from the branch with a revert, or with a force reset if a revert is not possible, then waits for
   the deployment.
 owner: Governance Liaison
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 91
 drill_every_days: 91
 language: en
 tags: [github, planned]
 links:
   - {title: Faster dashboard rollback, playbook: partpulse-dashboard-rollback}
-fits: {organisations: [partpulse]}
+applies_to: {organisations: [partpulse]}
 
 recovery:
-  usual_minutes: 10
+  expected_minutes: 10
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The application is rebuilt without the release.
   best_for: Planned rollbacks, and configuration stored in code.
@@ -27,7 +27,7 @@ when_to_use:
   - Configuration in code, such as next.config.ts, caused the issue.
 when_not_to_use:
   - The incident is urgent. Roll back the deployment first.
-safeguards:
+preconditions:
   - The current branch is backed up before a reset.
 
 target_minutes: 30
@@ -46,7 +46,7 @@ steps:
   - name: Merge the revert
     use: code.merge_pull_request
     with: {reverts: "{inputs.pull_request}"}
-    gives_up_seconds: 120                           # no merge queue here
+    timeout_seconds: 120                           # no merge queue here
     only_if: inputs.method is revert
   - name: Back up the branch
     use: code.keep_branch
@@ -67,7 +67,7 @@ steps:
     with: {text: "{release.version} was removed from the {service.name} codebase: {incident.title}. {rollback.url}"}
     on_failure: continue
 
-if_it_fails: partpulse-dashboard-rollback
+fallback_playbook: partpulse-dashboard-rollback
 checklists:
   - title: After the rollback
     items:

@@ -5,25 +5,25 @@ name: PartPulse settings rollback
 summary: Restores the previous value of one environment variable and rebuilds the application.
 keeps_release: true
 owner: Governance Liaison
-edition: 1.0.0
+document_version: 1.0.0
 review_every_days: 91
 language: en
 tags: [vercel, settings]
 links:
   - {title: Configuration stored in code, playbook: partpulse-git-rollback}
-fits: {organisations: [partpulse]}
+applies_to: {organisations: [partpulse]}
 
 recovery:
-  usual_minutes: 5
+  expected_minutes: 5
   downtime_minutes: 0
-  reach: settings
+  scope: settings
   data_loss: never
   impact: One environment variable reverts to its previous value. Code is not changed.
   best_for: Failures that start immediately after a configuration change.
 when_to_use:
   - An environment variable change caused the issue.
 decisions:
-  - {issue: Breaking configuration change, wrong: [settings], severity: P2}
+  - {issue: Breaking configuration change, symptoms: [settings], severity: P2}
 
 target_minutes: 45
 rto_minutes: 60
@@ -39,7 +39,7 @@ steps:
   - name: Rebuild the application
     use: hosting.redeploy
     with: {deployment: "{previous.reference}", until: built}
-    gives_up_seconds: 900
+    timeout_seconds: 900
   - name: Promote the new build                     # required if production was rolled back earlier
     use: hosting.promote_build
   - name: Check that the live build uses the restored value

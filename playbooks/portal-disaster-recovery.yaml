@@ -5,7 +5,7 @@ name: Portal disaster recovery
 summary: >-
   Previews the restore on a separate branch, restores the database to that point in time, and keeps the previous state.
 owner: Reliability Partner
-edition: 0.1.0
+document_version: 0.1.0
 reviewers: [technical-lead, security-specialist]
 review_every_days: 90
 drill_every_days: 90
@@ -17,12 +17,12 @@ links:
 contacts:
   - {name: Founder, role: founder, reason: approves every restore}
   - {name: Neon, reason: stalled restores, url: "https://neon.com/docs/introduction/support"}
-fits: {organisations: [motion-mavericks]}
+applies_to: {organisations: [motion-mavericks]}
 
 recovery:
-  usual_minutes: 15
+  expected_minutes: 15
   downtime_minutes: 5
-  reach: data
+  scope: data
   data_loss: always
   impact: Data that agencies wrote after the restore time is removed from the portal. A copy is kept.
   best_for: Data corruption that a script cannot repair.
@@ -32,8 +32,8 @@ when_to_use:
 when_not_to_use:
   - The data is intact. An application rollback is sufficient.
 decisions:
-  - {issue: Data corruption, wrong: [data], severity: P0, respond_minutes: 5}
-safeguards:
+  - {issue: Data corruption, symptoms: [data], severity: P0, respond_minutes: 5}
+preconditions:
   - The restore time is within the Neon project's history retention window.
 
 target_minutes: 60
@@ -52,7 +52,7 @@ steps:
     use: database.preview_restore
     with: {name: "preview-{incident.number}", time: "{inputs.moment}"}
   - name: Verify the preview data
-    human: >-
+    manual: >-
       In Neon, open branch preview-{incident.number} and inspect projects and share links from just before the corruption.
     expect: The rows are present and intact.
     evidence: true
@@ -90,4 +90,4 @@ checklists:
       - {id: lost, text: "Identify the lost data and the affected agencies.", role: technical-lead, due_minutes: 60}
       - {id: recover, text: Recover as much data as possible from the preserved branch., role: technical-lead, due_business_days: 2}
       - {id: tell, text: Notify the agencies that lost changes., role: client-success-lead, due_minutes: 240}
-records: [Incident report, Change log (20-03)]
+documentation_tasks: [Incident report, Change log (20-03)]

@@ -9,7 +9,7 @@ summary: >-
   Branches from production, builds and tests the fix, requires two approvals, verifies it in staging, promotes it, and
   monitors it for an hour.
 owner: Reliability Partner
-edition: 0.2.0
+document_version: 0.2.0
 reviewers: [technical-lead, security-specialist]
 review_every_days: 180
 language: en-AU
@@ -17,11 +17,11 @@ tags: [hotfix]
 links:
   - {title: Rollback, playbook: portal-rollback}
   - Release process (13-02)
-fits: {organisations: [motion-mavericks]}
+applies_to: {organisations: [motion-mavericks]}
 
 recovery:
-  usual_minutes: 90
-  reach: application
+  expected_minutes: 90
+  scope: application
   data_loss: never
   impact: Only the fix is deployed. Other unreleased changes are not included.
   best_for: Urgent fixes after a rollback, or for a minor production bug.
@@ -29,7 +29,7 @@ when_to_use:
   - The root cause is known, the fix is built, and it cannot wait for the next release.
 when_not_to_use:
   - The fix involves permissions or personal data, and the Security Specialist has not reviewed it.
-safeguards:
+preconditions:
   - No new features are deployed during a hotfix. The deploy gate blocks them until the run ends.
   - Staging is available, or the agencies using it have been notified of the hotfix.
 
@@ -43,7 +43,7 @@ steps:
     use: code.create_branch
     with: {branch: "hotfix/{inputs.issue}", source: "{previous.version}"}
   - name: Commit the fix with tests
-    human: >-
+    manual: >-
       Commit the fix to branch hotfix/{inputs.issue}, with unit or integration tests that fail without it. Link the
       pull request.
     expect: The pull request contains only the fix and its tests.
@@ -54,7 +54,7 @@ steps:
   - name: Build the hotfix                          # immutable build; receives no traffic yet
     use: hosting.build
     with: {branch: "hotfix/{inputs.issue}"}
-    gives_up_seconds: 900
+    timeout_seconds: 900
   - name: Approve the hotfix                        # both roles approve this exact build
     approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 15}
   - name: Deploy to staging and test
@@ -80,11 +80,11 @@ steps:
       use: metrics.error_rate
       with: {window_minutes: 5, below: 1}
       within_seconds: 900
-      holds_minutes: 60
-    if_it_fails: portal-rollback
+      stable_minutes: 60
+    fallback_playbook: portal-rollback
 
 checklists:
   - title: After the hotfix
     items:
       - {id: flags, text: Remove the flags that were disabled during the release., role: technical-lead, due_business_days: 5}
-records: [Change log]
+documentation_tasks: [Change log]

@@ -7,7 +7,7 @@ summary: >-
   Rolls back a portal release without data loss: disables its feature flags, restores the previous deployment,
   clears cached share links, smoke-tests five core agency workflows, and notifies the team.
 owner: Reliability Partner
-edition: 0.2.0
+document_version: 0.2.0
 reviewers: [technical-lead, security-specialist]
 review_every_days: 180
 drill_every_days: 90
@@ -26,12 +26,12 @@ contacts:
   - {name: Technical Lead, role: technical-lead, reason: release contents}
   - {name: Security Specialist, role: security-specialist, reason: privacy or access control issues}
   - {name: Client Success Lead, role: client-success-lead, reason: agency and client communication}
-fits: {organisations: [motion-mavericks]}
+applies_to: {organisations: [motion-mavericks]}
 
 recovery:
-  usual_minutes: 4
+  expected_minutes: 4
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The entire portal reverts by one release, and that release's feature flags are disabled.
   best_for: Regressions found during the release window.
@@ -50,10 +50,10 @@ triggers:
   - A P0 or P1 incident during or after the release.
   - Share links, milestones, tasks, assets or notifications are significantly degraded.
 decisions:                                          # the commander decides with both leads
-  - {issue: Release blocks agency work, wrong: [outage, sign-in, payments], severity: P0, respond_minutes: 5}
-  - {issue: Release broke a core feature, wrong: [feature, errors, slow], above_percent: 10, severity: P1, respond_minutes: 5}
-  - {issue: Privacy or access control regression, wrong: [security], severity: P1, respond_minutes: 5}
-safeguards:
+  - {issue: Release blocks agency work, symptoms: [outage, sign-in, payments], severity: P0, respond_minutes: 5}
+  - {issue: Release broke a core feature, symptoms: [feature, errors, slow], above_percent: 10, severity: P1, respond_minutes: 5}
+  - {issue: Privacy or access control regression, symptoms: [security], severity: P1, respond_minutes: 5}
+preconditions:
   - The previous deployment is identified, still available, and passes its smoke checks.
   - The release's feature flags can be disabled immediately without further approval.
   - Every migration in the release is reversible or has a compensating script.
@@ -91,9 +91,9 @@ steps:
   - name: Revert the migration                      # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
-    gives_up_seconds: 420
+    timeout_seconds: 420
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
-    if_it_fails: portal-disaster-recovery
+    fallback_playbook: portal-disaster-recovery
   - name: Check that the migration was reverted
     check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 60}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
@@ -108,7 +108,7 @@ steps:
   - name: Clear cached share links                  # by prefix; never flush the whole cache
     use: cache.delete_prefix
     with: {prefix: "share:"}
-    losses:
+    data_loss:
       - name: cached-share-links
         text: Cached share links are deleted. The first visit to each link will be slightly slower.
   - name: Check that a project loads                           # five smoke checks
@@ -142,7 +142,7 @@ steps:
     only_if: inputs.pagerduty_incident
     on_failure: continue
 
-if_it_fails: portal-disaster-recovery
+fallback_playbook: portal-disaster-recovery
 verification:
   - title: Metric recovery
     from_minutes: 5
@@ -196,7 +196,7 @@ checklists:
     items:
       - id: row-counts
         text: Check that each table's row count is close to the pre-release snapshot.
-        proven_by: Compare row counts
+        verified_by: Compare row counts
         role: technical-lead
         due_minutes: 60
       - id: share-tokens
@@ -235,4 +235,4 @@ checklists:
       - id: runbooks
         text: Add any missing runbooks or tests.
         role: reliability-partner
-records: [Change log (20-03)]
+documentation_tasks: [Change log (20-03)]

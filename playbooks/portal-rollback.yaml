@@ -6,7 +6,7 @@ summary: >-
   Rolls the portal back to its previous stable deployment with notifications paused, then verifies projects, asset
   playback and notifications.
 owner: Reliability Partner
-edition: 0.2.0
+document_version: 0.2.0
 reviewers: [technical-lead, security-specialist]
 review_every_days: 180
 drill_every_days: 90
@@ -24,12 +24,12 @@ contacts:
   - {name: Incident Commander, role: incident-commander, reason: authorises every rollback}
   - {name: Technical Lead, role: technical-lead, reason: release contents and migrations}
   - {name: Security Specialist, role: security-specialist, reason: privacy or access control issues}
-fits: {organisations: [motion-mavericks]}
+applies_to: {organisations: [motion-mavericks]}
 
 recovery:
-  usual_minutes: 5
+  expected_minutes: 5
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The entire portal reverts by one release. Data is not changed.
   best_for: Any regression from the last release, whenever it is found.
@@ -43,7 +43,7 @@ when_not_to_use:
 triggers:
   - {text: High error rate, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
   - {text: High latency, signal: p95_milliseconds, above: 300, for_minutes: 10, use: metrics.latency_p95}
-safeguards:
+preconditions:
   - The previous deployment is still available and passes its smoke checks once restored.
   - Migrations are reversible, or compensating scripts are ready.
 
@@ -53,7 +53,7 @@ update_cadence_minutes: 15
 approvals:                                          # the team's rule narrows this to the commander or their backup approver
   any_of: [incident-commander, technical-lead]
   due_minutes: 5
-  ladder: [{minutes: 5, roles: [technical-lead]}, {minutes: 10, roles: [founder]}]
+  escalation_policy: [{minutes: 5, roles: [technical-lead]}, {minutes: 10, roles: [founder]}]
 
 inputs:
   impact: {title: Expected impact, default: the portal may be slow for a minute}
@@ -69,7 +69,7 @@ steps:
   - name: Pause notifications                       # resumed below, however the run ends
     use: flags.flags_off
     with: {flags: [notification-digests]}
-    turns_on: quiet-notifications
+    enables: quiet-notifications
   - name: Roll back to the previous stable deployment
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
@@ -84,9 +84,9 @@ steps:
   - name: Revert the migration                      # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
-    gives_up_seconds: 360
+    timeout_seconds: 360
     only_if: [release.migrations, release.reversible_migrations, inputs.migration]
-    if_it_fails: portal-disaster-recovery
+    fallback_playbook: portal-disaster-recovery
   - name: Check that the migration was reverted
     check: {use: data.migration_taken_back, with: {migration: "{inputs.migration}"}, within_seconds: 30}
     only_if: [release.migrations, release.reversible_migrations, inputs.migration, connected.data]
@@ -101,20 +101,20 @@ steps:
   - name: Clear cached share links
     use: cache.delete_prefix
     with: {prefix: "share:"}
-    losses:
+    data_loss:
       - name: cached-share-links
         text: Cached share links are deleted. The first visit to each link will be slightly slower.
   - name: Revoke the bad release's share tokens     # the team's script, run in GitHub Actions
     use: code.dispatch_workflow
     with: {workflow: share-links.yml, inputs: {signed_by: "{release.version}"}}
-    gives_up_seconds: 120
+    timeout_seconds: 120
     only_if: [inputs.revoke_share_tokens, connected.code]
     on_failure: continue
-    losses:
+    data_loss:
       - name: share-tokens
         text: Share links created since the release will stop working. Agencies can resend them.
   - name: Revoke share tokens manually
-    human: "In the portal repository, run: gh workflow run share-links.yml -f signed_by={release.version}"
+    manual: "In the portal repository, run: gh workflow run share-links.yml -f signed_by={release.version}"
     evidence: true
     only_if: [inputs.revoke_share_tokens, not connected.code]
   - name: Check the project dashboard               # three smoke tests
@@ -124,7 +124,7 @@ steps:
   - name: Resume notifications
     use: flags.flags_on
     with: {flags: [notification-digests]}
-    turns_off: quiet-notifications
+    disables: quiet-notifications
   - name: Check notification delivery
     check: {path: /notifications/test, status: 200, within_seconds: 60}
   - name: Compare row counts                        # with the counts from before the first step
@@ -149,7 +149,7 @@ steps:
     only_if: [incident.externally_visible, inputs.agencies]
     on_failure: continue
 
-if_it_fails: portal-disaster-recovery
+fallback_playbook: portal-disaster-recovery
 verification:
   - title: First 30 minutes
     from_minutes: 5
@@ -172,14 +172,14 @@ checklists:
         text: Compare row counts and the audit log with the pre-release baseline.
         role: technical-lead
         due_minutes: 60
-        proven_by: Compare row counts
+        verified_by: Compare row counts
       - id: tokens
         text: Revoke share tokens signed by the bad release.
         role: security-specialist
         due_minutes: 60
-        proven_by: Revoke the bad release's share tokens
+        verified_by: Revoke the bad release's share tokens
       - {id: flags, text: Remove the flags that were toggled during the release., role: technical-lead, due_business_days: 5}
       - {id: summary, text: Send the post-incident summary to all stakeholders., role: incident-commander, due_minutes: 1440}
       - {id: causes, text: "Update the root cause analysis, the backlog and the process.", role: reliability-partner, due_business_days: 5}
       - {id: release-plan, text: Review the release plan to prevent a recurrence., role: reliability-partner, due_business_days: 5}
-records: [Incident report, Change log, Post-mortem (20-01)]
+documentation_tasks: [Incident report, Change log, Post-mortem (20-01)]

@@ -4,19 +4,19 @@ slug: pulse-blue-green
 name: Pulse blue-green switch
 summary: Points the public URL at the previous deployment. The newer deployment stays online for inspection.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 31
 drill_every_days: 31
 language: en
 tags: [vercel, blue-green]
 links:
   - {title: Full application rollback, playbook: pulse-instant-rollback}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 1
+  expected_minutes: 1
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: All traffic switches immediately.
   best_for: Zero-downtime rollbacks.
@@ -27,7 +27,7 @@ when_not_to_use:
 decisions:
   - {issue: More than 50% of users affected, above_percent: 50, severity: P0, respond_minutes: 1}
 
-targets: {notice_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
+targets: {detect_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15
 rto_minutes: 15
 update_cadence_minutes: 5
@@ -54,10 +54,10 @@ steps:
   - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
-    gives_up_seconds: 300
+    timeout_seconds: 300
     only_if: connected.code
 
-if_it_fails: pulse-instant-rollback
+fallback_playbook: pulse-instant-rollback
 verification:
   - title: Dashboards
     from_minutes: 1
@@ -69,5 +69,5 @@ checklists:
     items:
       - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Run smoke tests
+        verified_by: Run smoke tests
       - {text: Send test traffic to the newer version and diagnose the issue., due_minutes: 60}

@@ -4,20 +4,20 @@ slug: pulse-chaos-drill
 name: Pulse chaos drill
 summary: Injects one fault, waits for detection, rolls back, and removes the fault.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 92
 drill_every_days: 91                                # every quarter
-only_practice: true
+drill_only: true
 language: en
 tags: [chaos, practice]
 links:
   - {title: Rollback under test, playbook: pulse-instant-rollback}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 30
+  expected_minutes: 30
   downtime_minutes: 20
-  reach: application
+  scope: application
   data_loss: never
   impact: The drill environment is unavailable for 30 minutes.
   best_for: Discovering unexpected failure modes.
@@ -51,29 +51,29 @@ steps:
         path: /admin/feature-flags
         json: {splitViewLayout: {enabled: false}, aiSummarization: {enabled: false}}
     only_if: inputs.scenario is flags
-    turns_on: toggled-flags
+    enables: toggled-flags
   - name: Block database access
-    human: Block the application's access to the drill database. Do not delete anything.
+    manual: Block the application's access to the drill database. Do not delete anything.
     only_if: inputs.scenario is database
     risk: disruptive
-    turns_on: blocked-database
-    usual_seconds: 120
+    enables: blocked-database
+    expected_seconds: 120
   - name: Inject latency
-    human: Configure the drill environment's proxy to delay every response by 2 seconds.
+    manual: Configure the drill environment's proxy to delay every response by 2 seconds.
     only_if: inputs.scenario is latency
     risk: disruptive
-    turns_on: added-latency
-    usual_seconds: 120
+    enables: added-latency
+    expected_seconds: 120
   - name: Generate 10x load
-    human: Start a load test against the drill environment at 10x the normal hourly request volume.
+    manual: Start a load test against the drill environment at 10x the normal hourly request volume.
     only_if: inputs.scenario is load
     risk: disruptive
-    turns_on: load-test
-    usual_seconds: 120
+    enables: load-test
+    expected_seconds: 120
   - name: Wait for detection
-    human: Do not alert anyone. Record who detected the fault, how, and how long it took. After 10 minutes, record it as undetected.
+    manual: Do not alert anyone. Record who detected the fault, how, and how long it took. After 10 minutes, record it as undetected.
     evidence: true
-    usual_seconds: 300
+    expected_seconds: 300
   - name: Roll back with the fault active           # as in a real incident, with each step timed
     use: hosting.rollback
     with: {deployment: "{target.reference}"}
@@ -88,22 +88,22 @@ steps:
         path: /admin/feature-flags
         json: {splitViewLayout: {enabled: true}, aiSummarization: {enabled: true}}
     only_if: inputs.scenario is flags
-    turns_off: toggled-flags
+    disables: toggled-flags
   - name: Restore database access
-    human: Unblock the application's access to the database.
+    manual: Unblock the application's access to the database.
     only_if: inputs.scenario is database
-    turns_off: blocked-database
-    usual_seconds: 60
+    disables: blocked-database
+    expected_seconds: 60
   - name: Remove the injected latency
-    human: Remove the delay from the proxy configuration.
+    manual: Remove the delay from the proxy configuration.
     only_if: inputs.scenario is latency
-    turns_off: added-latency
-    usual_seconds: 60
+    disables: added-latency
+    expected_seconds: 60
   - name: Stop the load test
-    human: Stop the load test.
+    manual: Stop the load test.
     only_if: inputs.scenario is load
-    turns_off: load-test
-    usual_seconds: 60
+    disables: load-test
+    expected_seconds: 60
   - name: Check application health
     check: {path: /health, status: 200, within_seconds: 120}
 

@@ -6,7 +6,7 @@ summary: >-
   Creates a restore point, rolls the application back to a compatible version, reverts the migration, verifies the
   data and clears the cache.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 31
 drill_every_days: 31
 language: en
@@ -15,12 +15,12 @@ links:
   - Database backup strategy
 contacts:
   - {name: Supabase, reason: database outages, email: help@supabase.example}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 30
+  expected_minutes: 30
   downtime_minutes: 5
-  reach: data
+  scope: data
   data_loss: possible
   impact: The schema reverts to its pre-migration state. Data written to new columns is lost.
   best_for: Database migration issues.
@@ -29,7 +29,7 @@ when_to_use:
 when_not_to_use:
   - The migration is additive. Roll back only the application.
 decisions:
-  - {issue: Migration corrupted data, wrong: [data], severity: P0, respond_minutes: 5}
+  - {issue: Migration corrupted data, symptoms: [data], severity: P0, respond_minutes: 5}
 
 target_minutes: 90
 rto_minutes: 120
@@ -50,8 +50,8 @@ steps:
   - name: Revert the migration                      # npm run migrate:rollback
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: rollback, migration: "{inputs.migration}"}}
-    gives_up_seconds: 600
-    losses:
+    timeout_seconds: 600
+    data_loss:
       - name: new-columns
         text: Data written to the migration's new columns is deleted from the database. A restore point is kept.
   - name: Check that the migration was reverted     # reads schema_migrations, regardless of the script's result
@@ -59,11 +59,11 @@ steps:
   - name: Verify the data                           # npm run db:verify
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: verify}}
-    gives_up_seconds: 600
+    timeout_seconds: 600
   - name: Clear the application cache               # npm run cache:clear
     use: code.dispatch_workflow
     with: {workflow: database.yml, inputs: {task: clear-cache}}
-    gives_up_seconds: 600
+    timeout_seconds: 600
   - name: Check database health
     check: {use: database.health, with: {services: [db, rest]}, within_seconds: 120}
   - name: Check application health
@@ -75,7 +75,7 @@ steps:
   - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
-    gives_up_seconds: 300
+    timeout_seconds: 300
     only_if: connected.code
 
 messages:
@@ -91,4 +91,4 @@ checklists:
       - {text: Compare the latest messages with the restore point., role: technical-lead, due_minutes: 60}
       - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Run smoke tests
+        verified_by: Run smoke tests

@@ -4,7 +4,7 @@ slug: pulse-feature-flag
 name: Pulse feature flag off
 summary: Disables the features introduced by the release. Nothing else is changed.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 31
 drill_every_days: 31                                # monthly, on the first Friday
 language: en
@@ -12,12 +12,12 @@ tags: [flags, fastest]
 links:
   - {title: Feature flag dashboard, url: "https://app.pulse.example/admin/feature-flags"}
   - {title: Full application rollback, playbook: pulse-instant-rollback}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 1
+  expected_minutes: 1
   downtime_minutes: 0
-  reach: feature
+  scope: feature
   data_loss: never
   impact: Only the flagged features are disabled.
   best_for: A bug in a single feature.
@@ -26,11 +26,11 @@ when_to_use:
 when_not_to_use:
   - The issue is widespread.
 decisions:
-  - {issue: One feature affects many users, wrong: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P1, respond_minutes: 5}
-  - {issue: One feature affects some users, wrong: [feature, errors, slow], above_percent: 1, up_to_percent: 10, severity: P2, respond_minutes: 15}
-  - {issue: Very few users affected, wrong: [feature, errors, slow, appearance], up_to_percent: 1, severity: P3, respond_minutes: 60, choose: later}
+  - {issue: One feature affects many users, symptoms: [feature, errors, slow], above_percent: 10, up_to_percent: 50, severity: P1, respond_minutes: 5}
+  - {issue: One feature affects some users, symptoms: [feature, errors, slow], above_percent: 1, up_to_percent: 10, severity: P2, respond_minutes: 15}
+  - {issue: Very few users affected, symptoms: [feature, errors, slow, appearance], up_to_percent: 1, severity: P3, respond_minutes: 60, recommendation: later}
 
-targets: {notice_minutes: 5, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
+targets: {detect_minutes: 5, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}
 target_minutes: 15
 rto_minutes: 15
 update_cadence_minutes: 5
@@ -55,7 +55,7 @@ steps:
     with: {text: "Split view and AI summaries were disabled: {incident.title}. {rollback.url}"}
     on_failure: continue
 
-if_it_fails: pulse-instant-rollback
+fallback_playbook: pulse-instant-rollback
 checklists:
   - title: First 15 minutes
     items:

@@ -4,19 +4,19 @@ slug: pulse-git-revert
 name: Pulse git revert
 summary: Reverts the faulty pull request and waits for the new deployment to complete.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 31
 drill_every_days: 31
 language: en
 tags: [github]
 links:
   - {title: Faster instant rollback, playbook: pulse-instant-rollback}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 10
+  expected_minutes: 10
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The full application is rebuilt without the change.
   best_for: Permanently removing a bad change from the main branch.
@@ -39,7 +39,7 @@ steps:
   - name: Merge the revert                          # triggers the deployment
     use: code.merge_pull_request
     with: {reverts: "{inputs.pull_request}"}
-    gives_up_seconds: 120                           # no merge queue here
+    timeout_seconds: 120                           # no merge queue here
   - name: Wait for the deploy workflow
     check: {use: code.workflow_run, with: {workflow: deploy.yml}, within_seconds: 600}
   - name: Check that the new build is live          # a passing workflow does not guarantee this
@@ -53,13 +53,13 @@ steps:
   - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
-    gives_up_seconds: 180
+    timeout_seconds: 180
     only_if: connected.code
 
-if_it_fails: pulse-instant-rollback
+fallback_playbook: pulse-instant-rollback
 checklists:
   - title: First 15 minutes
     items:
       - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Run smoke tests
+        verified_by: Run smoke tests

@@ -4,7 +4,7 @@ slug: pulse-instant-rollback
 name: Pulse instant rollback
 summary: Rolls back the entire application to the previous deployment in 2 to 3 minutes.
 owner: DevOps Team
-edition: "2025-01"
+document_version: "2025-01"
 review_every_days: 31
 drill_every_days: 31
 language: en
@@ -22,12 +22,12 @@ contacts:
   - {name: Vercel, reason: rejected rollbacks, email: help@vercel.example}
   - {name: Supabase, reason: database outages, email: help@supabase.example}
   - {name: Sentry, reason: missing error data, email: help@sentry.example}
-fits: {organisations: [pulse]}
+applies_to: {organisations: [pulse]}
 
 recovery:
-  usual_minutes: 3
+  expected_minutes: 3
   downtime_minutes: 0
-  reach: application
+  scope: application
   data_loss: never
   impact: The entire application is rolled back.
   best_for: Application-wide issues.
@@ -36,13 +36,13 @@ when_to_use:
 
 triggers:                                           # when monitored, these can declare an incident, page, and propose or start a rollback
   - {text: High error rate, signal: error_rate_percent, above: 5, for_minutes: 5, use: errors.error_rate}
-  - {text: High latency, signal: p95_milliseconds, above_usual_percent: 50, for_minutes: 5, use: errors.latency_p95}
+  - {text: High latency, signal: p95_milliseconds, above_baseline_percent: 50, for_minutes: 5, use: errors.latency_p95}
   - {text: Health check failures, signal: health_check_failures, above: 3, within_minutes: 5}
   - {text: Critical bug reports, signal: critical_reports, above: 10, within_minutes: 60}
   - {text: Database outage, use: database.health, with: {services: [db]}, for_minutes: 2}
   - {text: Sign-in outage, use: database.health, with: {services: [auth]}, for_minutes: 2}
 
-targets: {notice_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}  # detection includes the trigger's 5-minute window
+targets: {detect_minutes: 10, decide_minutes: 2, recover_minutes: 5, close_minutes: 30}  # detection includes the trigger's 5-minute window
 target_minutes: 15
 rto_minutes: 15
 update_cadence_minutes: 5
@@ -50,7 +50,7 @@ update_cadence_minutes: 5
 approvals:
   any_of: [on-call-engineer, engineering-manager]
   due_minutes: 2
-  ladder:
+  escalation_policy:
     - {minutes: 5, roles: [on-call-engineer]}
     - {minutes: 10, roles: [engineering-manager, engineering-lead]}
     - {minutes: 15, roles: [cto]}
@@ -89,7 +89,7 @@ steps:
   - name: Run smoke tests                           # npm run test:smoke
     use: code.dispatch_workflow
     with: {workflow: smoke.yml}
-    gives_up_seconds: 180
+    timeout_seconds: 180
     only_if: connected.code
 
 verification:
@@ -125,7 +125,7 @@ checklists:
     items:
       - text: Test login, sending, reading, threads and search.
         due_minutes: 15
-        proven_by: Run smoke tests
+        verified_by: Run smoke tests
       - {text: Monitor error rate and response times for 15 minutes., due_minutes: 15}
       - {text: "Monitor the support channel, social media and in-app feedback.", due_minutes: 15}
   - title: First hour
@@ -136,4 +136,4 @@ checklists:
       - {text: Hold the post-mortem meeting., role: engineering-manager, due_minutes: 1440}
       - {text: "Add tests, monitoring and alerts that would have prevented the incident.", due_minutes: 1440}
       - {text: Update the deployment checklist and share the lessons learned with the wider team., due_minutes: 1440}
-records: [Incident ticket]
+documentation_tasks: [Incident ticket]

@@ -8,8 +8,8 @@ language: en
 tags: [skeleton]
 
 recovery:
-  usual_minutes: 3
-  reach: application
+  expected_minutes: 3
+  scope: application
   data_loss: never
   impact: The entire application reverts to a known-good deployment.
   best_for: Services without a dedicated playbook. Copy and customise this one.
@@ -44,4 +44,4 @@ verification:                                       # monitor for 15 minutes
       - {name: Public URL still responds, check: {path: /, status: 200}}
     items:
       - {text: Core user flows work as before., due_minutes: 15}
-records: [Incident record]                          # document
+documentation_tasks: [Incident record]                          # document

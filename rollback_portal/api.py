@@ -54,6 +54,7 @@ from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.steps import router as steps
 from apps.timeline.api import router as timeline
 from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from rollback_portal.deprecated_urls import add_deprecated_operations
 from rollback_portal.distribution import VERSION
 from rollback_portal.openapi import add_shared_definitions
 from rollback_portal.request_body import get_limit_megabytes
@@ -82,7 +83,8 @@ class PortalAPI(NinjaAPI):
     def get_openapi_schema(self, *args: Any, **kwargs: Any) -> Any:
         """Return the OpenAPI document with the shared definitions added. Built once per process."""
         if self._document is None:
-            self._document = add_shared_definitions(super().get_openapi_schema(*args, **kwargs), self)
+            document = add_shared_definitions(super().get_openapi_schema(*args, **kwargs), self)
+            self._document = add_deprecated_operations(document)
         return self._document
 
 

@@ -24,7 +24,7 @@ class PortalConfig(AppConfig):
 
         register_upload_authoriser(is_authenticated)
         register_limit(get_request_limit)
-        retention.get_retention_days()  # fail on an invalid KEEP_DAYS now, not later in a worker
+        retention.get_retention_days()  # fail on an invalid RETENTION_DAYS now, not later in a worker
         register_periodic_task("apply retention", retention.delete_expired, interval_seconds=3600)
         register_periodic_task("detect clock jumps", clock_jumps.ClockMonitor().check, interval_seconds=3)
         gc.freeze()  # exclude startup objects from garbage collection

@@ -267,7 +267,7 @@ def _check_encryption_keys() -> Iterator[Finding]:
         yield Finding(
             WARNING,
             f"{key_usage.outdated_count} stored secrets are still encrypted with an old key. Run "
-            f"`{format_command('portal reseal')}`, then remove the old key from ENCRYPTION_KEYS.",
+            f"`{format_command('portal reencrypt')}`, then remove the old key from ENCRYPTION_KEYS.",
         )
     elif len(settings.ENCRYPTION_KEYS) > 1 and not key_usage.lost:
         yield Finding(OK, "The old keys in ENCRYPTION_KEYS are no longer used and can be removed.")

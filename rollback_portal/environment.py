@@ -14,10 +14,13 @@ from django.core.exceptions import ImproperlyConfigured
 from apps.timeline.isolation.row_security import reset_pooled_connection
 from rollback_portal.distribution import format_command
 
+# Each variable's deprecated name, which is read if the standard one is unset.
+DEPRECATED_NAMES = {"OIDC_TRUST_EMAILS": "OIDC_TRUST_ADDRESSES", "RETENTION_DAYS": "KEEP_DAYS"}
+
 
 def get_str(name: str, default: str = "") -> str:
     """Return a variable, or `default` if it is unset or empty. Compose passes omitted variables as empty."""
-    return os.environ.get(name, "").strip() or default
+    return os.environ.get(name, "").strip() or os.environ.get(DEPRECATED_NAMES.get(name, name), "").strip() or default
 
 
 def get_bool(name: str, default: bool = False) -> bool:

@@ -22,9 +22,9 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
     "Incidents": (
         MenuItem("All incidents", "/incidents/"),
         MenuItem("On call", "/people/on-call/"),
-        MenuItem("Alert rules", "/signals/#alert-rules"),
+        MenuItem("Alert rules", "/automatic-rollbacks/#alert-rules"),
         MenuItem("Post-mortems", "/postmortems/"),
-        MenuItem("Metrics", "/figures/"),
+        MenuItem("Metrics", "/incident-metrics/"),
     ),
     "Approvals": (
         MenuItem("Requests", "/approvals/"),
@@ -34,7 +34,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
     "Rollbacks": (
         MenuItem("All rollbacks", "/rollbacks/"),
         MenuItem("Rollback log", "/rollbacks/log/"),
-        MenuItem("Automatic rollbacks", "/signals/"),
+        MenuItem("Automatic rollbacks", "/automatic-rollbacks/"),
         MenuItem("Freezes", "/freezes/"),
     ),
     "Services": (MenuItem("Services", "/services/"),),
@@ -48,8 +48,8 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Getting started", "/start/", ADMINISTER),
         MenuItem("Connections", "/connections/"),
         MenuItem("Status page", "/status-page/", ADMINISTER),
-        MenuItem("Notifications", "/routes/", ADMINISTER),
-        MenuItem("Severities and clients", "/incidents/terms/"),
+        MenuItem("Notifications", "/notification-rules/", ADMINISTER),
+        MenuItem("Severities and clients", "/incidents/settings/"),
         MenuItem("API tokens", "/people/tokens/", ADMINISTER),
         MenuItem("Audit log", "/audit/"),
     ),

@@ -1,6 +1,6 @@
 """Deletes expired data. The audit log is kept, as are plans, votes, attempts and user-written content.
 
-`KEEP_DAYS` overrides the retention periods: `log-lines=90,request-answers=2`.
+`RETENTION_DAYS` overrides the retention periods: `log-lines=90,idempotency-keys=2`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,12 @@ from apps.providers.models import Delivery, Receipt
 from apps.rollbacks.models import LogLine, RowCount
 from apps.timeline.clock import database_now
 
+DEPRECATED_RULE_NAMES = {
+    "counted-tries": "rate-limit-counters",
+    "request-answers": "idempotency-keys",
+    "delivered-bytes": "webhook-bodies",
+    "probe-rounds": "probes",
+}
 DELETE_BATCH_SIZE = 5_000  # small enough not to block other queries
 MAX_RETENTION_DAYS = 36_500  # larger values, meant as "never", would overflow the date range
 # The table has millions of rows and its index starts with the environment, so delete per environment.
@@ -56,17 +62,18 @@ def delete_expired() -> int:
 
 
 def get_retention_days() -> Mapping[str, int]:
-    """Return the retention period of each rule, with KEEP_DAYS applied. Raises ImproperlyConfigured."""
+    """Return the retention period of each rule, with RETENTION_DAYS applied. Raises ImproperlyConfigured."""
     overrides: dict[str, int] = {}
     for entry in settings.KEEP_DAYS:
         name, _, days = entry.partition("=")
+        name = DEPRECATED_RULE_NAMES.get(name.strip(), name)
         if name.strip() not in RETENTION_RULES or not days.strip().isdecimal():
             valid_names = ", ".join(RETENTION_RULES)
             raise ImproperlyConfigured(
-                f"Invalid KEEP_DAYS entry “{entry}”: expected name=days. Valid names: {valid_names}."
+                f"Invalid RETENTION_DAYS entry “{entry}”: expected name=days. Valid names: {valid_names}."
             )
         if int(days) < (min_days := RETENTION_RULES[name.strip()].min_days):
-            raise ImproperlyConfigured(f"Invalid KEEP_DAYS entry “{entry}”: the minimum is {min_days}.")
+            raise ImproperlyConfigured(f"Invalid RETENTION_DAYS entry “{entry}”: the minimum is {min_days}.")
         overrides[name.strip()] = min(int(days), MAX_RETENTION_DAYS)
     return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
 
@@ -124,11 +131,11 @@ def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]
 
 RETENTION_RULES: Mapping[str, RetentionRule] = {
     "sessions": RetentionRule(0, _delete_sessions),  # after expiry
-    "counted-tries": RetentionRule(0, _delete_attempt_counters),  # after expiry
-    "request-answers": RetentionRule(7, _delete_idempotent_responses),  # replayed for an Idempotency-Key
-    "delivered-bytes": RetentionRule(30, _delete_webhook_bodies),  # webhook bodies
+    "rate-limit-counters": RetentionRule(0, _delete_attempt_counters),  # after expiry
+    "idempotency-keys": RetentionRule(7, _delete_idempotent_responses),  # replayed for an Idempotency-Key
+    "webhook-bodies": RetentionRule(30, _delete_webhook_bodies),  # webhook bodies
     "deliveries": RetentionRule(400, _delete_deliveries, min_days=7),  # senders may retry for days
-    "probe-rounds": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
+    "probes": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
     "row-counts": RetentionRule(30, _delete_row_counts, min_days=1),  # counts from before a release
     "log-lines": RetentionRule(400, _delete_log_lines),  # after the rollback ends
 }

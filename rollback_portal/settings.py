@@ -26,7 +26,7 @@ ALLOWED_HOSTS = [*env.get_list("ALLOWED_HOSTS", "127.0.0.1,[::1]"), "localhost"]
 CSRF_TRUSTED_ORIGINS = [BASE_URL]
 OUTBOUND_ALLOW = env.get_list("OUTBOUND_ALLOW")
 METRICS_TOKEN = env.get_str("METRICS_TOKEN")
-KEEP_DAYS = env.get_list("KEEP_DAYS")  # see retention.py
+KEEP_DAYS = env.get_list("RETENTION_DAYS")  # see retention.py
 ADVISORIES_URL = env.get_str("ADVISORIES_URL", "https://api.osv.dev").rstrip("/")  # used by `doctor --audit`
 
 # The audit log's anchors and their signing key are stored outside the database.
@@ -78,6 +78,7 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.gzip.GZipMiddleware",  # skips streams, which set Content-Encoding: identity
     "rollback_portal.static_files.StaticFilesMiddleware",
+    "rollback_portal.deprecated_urls.DeprecatedUrlMiddleware",
     "csp.middleware.CSPMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
@@ -197,7 +198,7 @@ SINGLE_SIGN_ON = env.build_sso_config(
     name=env.get_str("OIDC_NAME", "single sign-on"),
     scopes=env.get_list("OIDC_SCOPES", "openid,email,profile"),
     groups_claim=env.get_str("OIDC_GROUPS_CLAIM", "groups"),
-    trusts_emails=env.get_bool("OIDC_TRUST_ADDRESSES"),
+    trusts_emails=env.get_bool("OIDC_TRUST_EMAILS"),
 )
 SOCIALACCOUNT_ADAPTER = "apps.providers.connections.allauth_adapters.SingleSignOnAdapter"
 SOCIALACCOUNT_STORE_TOKENS = False

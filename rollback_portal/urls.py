@@ -32,7 +32,7 @@ urlpatterns = [
     path("", include("apps.detection.urls")),
     path("", include("apps.communications.urls")),
     path("audit/changes/", include("apps.metrics.segregation_of_duties.urls")),
-    path("figures/", include("apps.metrics.urls")),
+    path("incident-metrics/", include("apps.metrics.urls")),
     path("drills/", include("apps.drills.urls")),
     path("", include("apps.postmortems.urls")),
     path("start/", include("apps.getting_started.urls")),

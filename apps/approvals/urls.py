@@ -7,7 +7,11 @@ from apps.approvals.views import acknowledgements, approval_requests, break_glas
 app_name = "approvals"
 urlpatterns = [
     path("", approval_requests.approval_request_list, name="questions"),
-    path("debts/<uuid:pk>/acknowledgement/", acknowledgements.acknowledge, name="create_acknowledgement"),
+    path(
+        "pending-acknowledgements/<uuid:pk>/acknowledgement/",
+        acknowledgements.acknowledge,
+        name="create_acknowledgement",
+    ),
     path("break-glass/", break_glass.session_list, name="break_glass"),
     path("break-glass/permission/", break_glass.set_enabled, name="create_permission"),
     path("break-glass/<uuid:pk>/review/", break_glass.review_session, name="create_review"),

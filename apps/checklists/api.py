@@ -38,9 +38,9 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     return rest_api.paginate(request, checklists, order="id", render=_serialize_checklist)
 
 
-@router.post("/checklist-items/{id}/ticks", response={201: dict}, summary="Set a checklist item's result")
+@router.post("/checklist-items/{id}/completions", response={201: dict}, summary="Set a checklist item's result")
 @rest_api.idempotent
-def create_tick(request: Request, id: str, body: NewTick) -> Status:
+def create_completion(request: Request, id: str, body: NewTick) -> Status:
     """The full history is retained; the latest entry determines the item's state."""
     rest_api.require_scope(request, rest_api.WRITE)
     item = rest_api.get_or_404(Item, request, pk=id)

@@ -85,8 +85,8 @@ class Verdict(rest_api.Body):
     right: bool
 
 
-@router.get("/watches", response=dict, summary="List automatic rollback monitors")
-def list_watches(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/monitors", response=dict, summary="List automatic rollback monitors")
+def list_monitors(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Each monitor includes its latest readings and any pre-approval, with its approvers and expiry."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     page = rest_api.paginate_list(request, signals_page.get_visible_watches(request.actor), render=lambda watch: watch)
@@ -94,9 +94,9 @@ def list_watches(request: Request, listing: Query[rest_api.Listing]) -> dict[str
     return {**page, "items": [signals_page.as_json(summary) for summary in summaries]}
 
 
-@router.post("/watches", response={201: dict}, summary="Enable automatic rollback proposals")
+@router.post("/monitors", response={201: dict}, summary="Enable automatic rollback proposals")
 @rest_api.idempotent
-def create_watch(request: Request, body: NewWatch) -> Status:
+def create_monitor(request: Request, body: NewWatch) -> Status:
     """When a trigger of the playbook is met, a rollback is proposed on behalf of the token's owner."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
@@ -107,16 +107,16 @@ def create_watch(request: Request, body: NewWatch) -> Status:
     return Status(201, signals_page.as_json(signals_page.summarise_watch(watch, person)))
 
 
-@router.delete("/watches/{id}", response={204: None}, summary="Disable automatic rollback proposals")
-def delete_watch(request: Request, id: str) -> Status:
+@router.delete("/monitors/{id}", response={204: None}, summary="Disable automatic rollback proposals")
+def delete_monitor(request: Request, id: str) -> Status:
     """Also revokes the monitor's pre-approval."""
     rest_api.require_scope(request, rest_api.WRITE)
     watches.end(_get_watch_or_404(request, id), by=rest_api.require_person(request))
     return Status(204, None)
 
 
-@router.put("/watches/{id}/triggers/{key}", response=dict, summary="Set a trigger's mode")
-def set_trigger_mode(request: Request, id: str, key: str, body: Mode) -> dict[str, Any]:
+@router.put("/monitors/{id}/triggers/{key}", response=dict, summary="Set a trigger's mode")
+def update_monitor_trigger(request: Request, id: str, key: str, body: Mode) -> dict[str, Any]:
     """`off`: do nothing. `suggest`: request approval. `auto`: start automatically if pre-approved."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
@@ -124,9 +124,11 @@ def set_trigger_mode(request: Request, id: str, key: str, body: Mode) -> dict[st
     return signals_page.as_json(signals_page.summarise_watch(_get_watch_or_404(request, id), person))
 
 
-@router.post("/watches/{id}/agreement", response={201: dict}, summary="Request pre-approval for automatic rollbacks")
+@router.post(
+    "/monitors/{id}/pre-approval", response={201: dict}, summary="Request pre-approval for automatic rollbacks"
+)
 @rest_api.idempotent
-def create_standing_agreement(request: Request, id: str, body: NewAgreement) -> Status:
+def create_pre_approval(request: Request, id: str, body: NewAgreement) -> Status:
     """Sent to the required approvers for the environment. Takes effect once all of them have approved."""
     rest_api.require_scope(request, rest_api.WRITE)
     person, watch = rest_api.require_person(request), _get_watch_or_404(request, id)
@@ -134,8 +136,8 @@ def create_standing_agreement(request: Request, id: str, body: NewAgreement) -> 
     return Status(201, signals_page.as_json(signals_page.summarise_watch(watch, person)))
 
 
-@router.delete("/watches/{id}/agreement", response={204: None}, summary="Revoke a pre-approval")
-def delete_standing_agreement(request: Request, id: str) -> Status:
+@router.delete("/monitors/{id}/pre-approval", response={204: None}, summary="Revoke a pre-approval")
+def delete_pre_approval(request: Request, id: str) -> Status:
     """Takes effect immediately. A run that has already started continues."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
@@ -207,17 +209,19 @@ def create_user_report(request: Request, body: NewUserReport) -> Status:
     return Status(201, _serialize_report(report))
 
 
-@router.get("/alarms", response=dict, summary="List alerts that declared or escalated an incident")
-def list_alarms(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/alerts", response=dict, summary="List alerts that declared or escalated an incident")
+def list_alerts(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Newest first. `right` is true for a real problem, false for a false positive, and null until reviewed."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     alarms = filter_visible_to(IncidentDetection.objects.select_related("incident"), request.actor)
     return rest_api.paginate(request, alarms, order="-raised_at", render=_serialize_alarm)
 
 
-@router.post("/incidents/{id}/verdict", response={201: dict}, summary="Mark an alert as a true or false positive")
+@router.post(
+    "/incidents/{id}/alert-classification", response={201: dict}, summary="Mark an alert as a true or false positive"
+)
 @rest_api.idempotent
-def create_alarm_verdict(request: Request, id: str, body: Verdict) -> Status:
+def classify_alert(request: Request, id: str, body: Verdict) -> Status:
     """Replaces any earlier review."""
     rest_api.require_scope(request, rest_api.WRITE)
     person, incident = rest_api.require_person(request), rest_api.get_or_404(Incident, request, pk=id)

@@ -65,8 +65,8 @@ def list_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str,
     return rest_api.paginate(request, drills, order="-day", render=as_json)
 
 
-@router.get("/drills/coming", response=dict, summary="List upcoming drills")
-def list_coming_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/drills/upcoming", response=dict, summary="List upcoming drills")
+def list_upcoming_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Earliest first. `drill` is null if the date is only derived from the playbook's drill interval."""
     may_read(request.actor).raise_if_denied()
     return rest_api.paginate_list(request, list_upcoming(request.organisation), render=_serialize_upcoming)
@@ -83,9 +83,9 @@ def create_drill(request: Request, body: NewDrill) -> Status:
     return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
-@router.post("/drills/practice", response={201: dict}, summary="Start a drill")
+@router.post("/drills/start", response={201: dict}, summary="Start a drill")
 @rest_api.idempotent
-def start_drill(request: Request, body: NewPractice) -> Status:
+def create_drill_run(request: Request, body: NewPractice) -> Status:
     """Propose the playbook for the returned `incident`, as in a real incident."""
     rest_api.require_scope(request, rest_api.WRITE)
     playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)

@@ -62,14 +62,14 @@ class NewTargets(rest_api.Body):
     false: float | None = None
 
 
-@router.get("/figures", response=dict, summary="Get incident and rollback metrics")
-def get_figures(request: Request, filters: Query[Grouped]) -> dict[str, Any]:
+@router.get("/metrics", response=dict, summary="Get incident and rollback metrics")
+def get_metrics(request: Request, filters: Query[Grouped]) -> dict[str, Any]:
     """Durations are in minutes. `value` is the median and `nine_of_ten` is the 90th percentile."""
     return export.as_json(build_report(_parse_selection(request, filters), filters.by), filters.by)
 
 
-@router.get("/figures/{name}/cases", response=dict, summary="List the incidents and rollbacks behind a metric")
-def list_cases(request: Request, name: str, filters: Query[Cases]) -> dict[str, Any]:
+@router.get("/metrics/{name}/samples", response=dict, summary="List the incidents and rollbacks behind a metric")
+def list_metric_samples(request: Request, name: str, filters: Query[Cases]) -> dict[str, Any]:
     """Newest first."""
     metric = _get_metric_or_404(name)
     selection = _parse_selection(request, filters)

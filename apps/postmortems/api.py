@@ -106,8 +106,8 @@ def create_wording(request: Request, id: str, body: NewWording) -> Status:
     return Status(201, _serialize_postmortem(_get_postmortem(request, id)))
 
 
-@router.get("/incidents/{id}/postmortem/outside", response=dict, summary="Get the public version of a post-mortem")
-def get_outside_postmortem(request: Request, id: str, selection: Query[Chosen]) -> dict[str, Any]:
+@router.get("/incidents/{id}/postmortem/public", response=dict, summary="Get the public version of a post-mortem")
+def get_public_postmortem(request: Request, id: str, selection: Query[Chosen]) -> dict[str, Any]:
     """Names of people and clients, and internal details, are redacted. Review the result before sharing it."""
     postmortem = _get_postmortem(request, id)
     return {

@@ -32,7 +32,7 @@ postmortem.md            the post-mortem, if one exists
 changes/RB-…/plan.json   the exact plan submitted for approval
 changes/RB-…/votes.json  the approval request and each decision
 changes/RB-…/log.txt     requests and responses, with secrets redacted
-record.jsonl             audit log for the incident's dates; verify with: bin/verify-record record.jsonl --anchors …
+record.jsonl             audit log for the incident's dates; verify with: bin/verify-audit-log record.jsonl --anchors …
 SHA256SUMS               checksums of the files above; verify with: sha256sum --check SHA256SUMS
 """
 

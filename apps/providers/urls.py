@@ -14,6 +14,6 @@ urlpatterns = [
     path("connections/<uuid:connection_id>/change/", connections.edit_connection, name="change"),
     path("connections/<uuid:connection_id>/removal/", connections.remove_connection, name="remove"),
     path("connections/<uuid:connection_id>/checks/", connections.check_connection, name="check"),
-    path("connections/<uuid:connection_id>/examinations/", checks.run_provider_check, name="examination"),
+    path("connections/<uuid:connection_id>/check-runs/", checks.run_provider_check, name="examination"),
     path("connections/<uuid:connection_id>/credentials/", connections.replace_credentials, name="credentials"),
 ]

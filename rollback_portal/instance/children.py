@@ -80,7 +80,7 @@ def build_prepare(
     `single_node` means that no other machine can use this database. Changed keys are then treated as intentional, and a
     moved or copied data directory gets new cookies.
     """
-    options = [*(["--demo"] if demo else []), *(["--alone"] if single_node else [])]
+    options = [*(["--demo"] if demo else []), *(["--single-node"] if single_node else [])]
     return ChildSpec("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=stdout_path)
 
 

@@ -148,7 +148,7 @@ def test_finished_run_is_anchored_and_verifiable_offline(
     _, _, public_key = portal.run_commands(
         ("audit", "verify"), ("audit", "export", "--output", str(export_file)), ("audit", "key")
     )
-    script = [sys.executable, "-I", "-S", ROOT / "bin" / "verify-record"]
+    script = [sys.executable, "-I", "-S", ROOT / "bin" / "verify-audit-log"]
     arguments = [export_file, "--anchors", anchor_file, "--public-key", public_key.strip(), "--all"]
     output = subprocess.run([*script, *arguments], capture_output=True, text=True, check=True, timeout=600).stdout
     assert output.startswith("WHOLE"), output
@@ -185,12 +185,12 @@ def test_several_people_can_check_off_checklist_items(finished_rollback: tuple[W
     world, people = finished_rollback[0], finished_rollback[0].people
     (checklist,) = people.commander.list_all(f"/incidents/{world.incident}/checklists")
     first_item, second_item = checklist["items"]
-    path = f"/checklist-items/{first_item['id']}/ticks"
+    path = f"/checklist-items/{first_item['id']}/completions"
     people.success_lead.post(
         path, {"result": "done", "note": "All nine", "evidence": "https://example.com"}
     ).expect_status(201)
     people.founder.post(
-        f"/checklist-items/{second_item['id']}/ticks", {"result": "not_applicable", "note": "None"}
+        f"/checklist-items/{second_item['id']}/completions", {"result": "not_applicable", "note": "None"}
     ).expect_status(201)
     people.founder.post(path, {"result": "perhaps"}).expect_problem(422)
     people.stakeholder.post(path, {"result": "done"}).expect_problem(403)

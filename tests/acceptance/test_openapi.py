@@ -19,6 +19,7 @@ from openapi_spec_validator import validate
 from tests.acceptance.client import PortalApi
 from tests.acceptance.other_organisation import OtherOrganisation
 from tests.acceptance.world import People
+from tests.openapi import omit_deprecated
 
 DOCUMENTED_ENDPOINTS = """
 GET /connections|POST /connections|GET /connections/{id}|POST /connections/{id}/checks|GET /providers|GET /people
@@ -29,8 +30,8 @@ POST /incidents/{id}/resolution|POST /incidents/{id}/rollbacks|GET /rollbacks|GE
 GET /rollbacks/{id}/plan|POST /rollbacks/{id}/plans|POST /rollbacks/{id}/approvals|GET /approvals
 POST /approvals/{id}/votes|POST /rollbacks/{id}/pause|POST /rollbacks/{id}/resume|POST /rollbacks/{id}/cancellation
 POST /rollbacks/{id}/steps/{position}/retry|POST /rollbacks/{id}/steps/{position}/skip
-POST /rollbacks/{id}/steps/{position}/adoption|GET /incidents/{id}/timeline|GET /incidents/{id}/stream
-POST /incidents/{id}/updates|GET /incidents/{id}/checklists|POST /checklist-items/{id}/ticks|GET /freezes
+POST /rollbacks/{id}/steps/{position}/mark-done|GET /incidents/{id}/timeline|GET /incidents/{id}/stream
+POST /incidents/{id}/updates|GET /incidents/{id}/checklists|POST /checklist-items/{id}/completions|GET /freezes
 POST /freezes|POST /freezes/{id}/lifting|GET /rollback-log|GET /audit
 """
 MALFORMED_BODIES: list[bytes] = [
@@ -70,7 +71,7 @@ def test_openapi_document_is_valid(openapi: dict[str, Any]) -> None:
 def test_openapi_document_contains_every_documented_endpoint(openapi: dict[str, Any]) -> None:
     actual = {
         f"{method.upper()} {path.removeprefix('/api/v1').replace('{number}', '{n}')}"
-        for path, methods in openapi["paths"].items()
+        for path, methods in omit_deprecated(openapi)["paths"].items()
         for method in methods
     }
     expected = {endpoint for line in DOCUMENTED_ENDPOINTS.split("\n") for endpoint in line.split("|") if endpoint}
@@ -103,7 +104,7 @@ def _sample_operations(
     """Pair a fixed sample of operations with the bad inputs, cycling so that each input is used."""
     operations = [
         (method.upper(), path.removeprefix("/api/v1"), operation)
-        for path, path_methods in openapi["paths"].items()
+        for path, path_methods in omit_deprecated(openapi)["paths"].items()
         for method, operation in path_methods.items()
         if method.upper() in methods and not path.endswith("/stream")
     ]

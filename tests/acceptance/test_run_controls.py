@@ -100,7 +100,7 @@ def test_skipping_step_requires_the_original_approvers(world: World) -> None:
 
 def test_adopting_step_requires_evidence_and_second_person(world: World) -> None:
     rollback_id, people = _create_stuck_rollback_id(world), world.people
-    path = f"/rollbacks/{rollback_id}/steps/1/adoption"
+    path = f"/rollbacks/{rollback_id}/steps/1/mark-done"
     people.commander.post(path, {"reason": "Done by hand"}).expect_problem(422)
     body = {"reason": "Done by hand", "evidence": "The dashboard shows v2.30.4"}
     adoption_request = people.commander.post(path, body).expect_status(202)

@@ -41,7 +41,7 @@ def test_unobservable_call_with_lost_response_is_never_repeated(make_world: Call
     ).expect_status(202)["approval"]
     people.commander.post(f"/approvals/{retry_approval_id}/votes", {"decision": "approve"}).expect_problem(403)
     body = {"reason": "It has switched", "evidence": "Its own log"}
-    adoption_request = people.commander.post(f"/rollbacks/{rollback_id}/steps/1/adoption", body).expect_status(202)
+    adoption_request = people.commander.post(f"/rollbacks/{rollback_id}/steps/1/mark-done", body).expect_status(202)
     people.technical_lead.post(
         f"/approvals/{adoption_request['approval']}/votes", {"decision": "approve"}
     ).expect_status(201)
@@ -124,7 +124,7 @@ def test_manual_step_waits_for_confirmation(world: World) -> None:
     waiting_rollback = people.commander.wait_for_rollback(rollback_id, "needs_operator")
     assert waiting_rollback["steps"][0]["attempts"] == []
     body = {"reason": "Called", "evidence": "Ms Lee answered"}
-    adoption = people.commander.post(f"/rollbacks/{rollback_id}/steps/1/adoption", body).expect_status(202)
+    adoption = people.commander.post(f"/rollbacks/{rollback_id}/steps/1/mark-done", body).expect_status(202)
     assert "approval" not in adoption
     final_rollback = people.commander.wait_for_rollback(rollback_id)
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)

@@ -73,7 +73,7 @@ def test_unverified_email_is_accepted_when_provider_is_trusted(
     rae: Person, oidc_provider: Provider, settings: Any
 ) -> None:
     oidc_provider.person.email_verified = False
-    assert_sso_rejected(sign_in_with_sso(), "OIDC_TRUST_ADDRESSES")
+    assert_sso_rejected(sign_in_with_sso(), "OIDC_TRUST_EMAILS")
     settings.SINGLE_SIGN_ON = replace(settings.SINGLE_SIGN_ON, trusts_emails=True)
     assert sign_in_with_sso().status_code == 302
 

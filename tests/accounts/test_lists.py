@@ -167,16 +167,16 @@ def test_people_import_is_previewed_then_confirmed(team: Organisation, ada: Pers
         "Ada;Admin;ada@harbour.example;;\n"
         "Bob;;bob@example.com;Wizard;\n"
     )
-    html = compact_html(browser.post("/people/list/", {"text": text, "deed": "look"}))
+    html = compact_html(browser.post("/people/import/", {"text": text, "deed": "look"}))
     assert "1 user will be added" in html
     assert "Role “Wizard” not found" in html
     assert Person.objects.filter(organisation=team).count() == 1
     preview_token = html.partition('name="seen" value="')[2].partition('"')[0]
     changed = browser.post(
-        "/people/list/", {"text": text + "x;y;z@example.com;;", "deed": "keep", "seen": preview_token}
+        "/people/import/", {"text": text + "x;y;z@example.com;;", "deed": "keep", "seen": preview_token}
     )
     assert "2 users will be added" in compact_html(changed)  # a changed list is previewed again
-    assert browser.post("/people/list/", {"text": text, "deed": "keep", "seen": preview_token}).status_code == 302
+    assert browser.post("/people/import/", {"text": text, "deed": "keep", "seen": preview_token}).status_code == 302
     ann = Person.objects.get(email="ann@example.com")
     assert (ann.name, ann.phone, [role.name for role in ann.roles.all()]) == (
         "Ann Lee",
@@ -190,11 +190,11 @@ def test_people_import_is_previewed_then_confirmed(team: Organisation, ada: Pers
 def test_import_invitations_are_emailed_once_by_worker(team: Organisation, ada: Person) -> None:
     client = make_api_client(ada)
     payload = {"data": "ann@example.com\nBob <bob@example.com>\n", "content_type": "text/csv"}
-    dry_run_response = client.post("/api/v1/people/list?dry_run=true&invite=true", **payload)
+    dry_run_response = client.post("/api/v1/people/import?dry_run=true&invite=true", **payload)
     assert (dry_run_response.status_code, len(dry_run_response.json()["new"])) == (200, 2)
     assert not Person.objects.filter(email="ann@example.com").exists()
-    assert len(client.post("/api/v1/people/list?invite=true", **payload).json()["new"]) == 2
-    assert len(client.post("/api/v1/people/list?invite=true", **payload).json()["known"]) == 2
+    assert len(client.post("/api/v1/people/import?invite=true", **payload).json()["new"]) == 2
+    assert len(client.post("/api/v1/people/import?invite=true", **payload).json()["known"]) == 2
     assert mail.outbox == []
     assert (invitations.send_due(), invitations.send_due()) == (2, 0)
     assert sorted(email.to[0] for email in mail.outbox) == ["ann@example.com", "bob@example.com"]
@@ -203,17 +203,17 @@ def test_import_invitations_are_emailed_once_by_worker(team: Organisation, ada: 
 def test_api_import_reports_row_errors_and_is_atomic(team: Organisation, ada: Person) -> None:
     client = make_api_client(ada)
     payload = {"data": "email,role\nann@example.com,\nnobody,\n", "content_type": "text/csv"}
-    response = client.post("/api/v1/people/list", **payload)
+    response = client.post("/api/v1/people/import", **payload)
     assert (response.status_code, response.json()["errors"][0]["line"]) == (422, 3)
     assert not Person.objects.filter(email="ann@example.com").exists()
-    assert client.post("/api/v1/people/list?partly=true", **payload).json()["unreadable"][0]["line"] == 3
-    assert client.post("/api/v1/people/list", "{}", content_type="application/json").status_code == 422
+    assert client.post("/api/v1/people/import?partly=true", **payload).json()["unreadable"][0]["line"] == 3
+    assert client.post("/api/v1/people/import", "{}", content_type="application/json").status_code == 422
 
 
 def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory: Person) -> None:
     # Values that start with "+" or "=" are escaped on export to prevent CSV injection.
     Person.objects.filter(pk=ada.pk).update(phone="+61 3 5550 1234", name="=Ada")
-    for url in ("/people/list/?format=csv", "/people/access/?format=csv"):
+    for url in ("/people/import/?format=csv", "/people/access/?format=csv"):
         file = sign_in(ada).get(url).content
         preview = build_preview(PEOPLE_IMPORTER, ImportContext(team, ada), file)
         assert [row.entry.skip_reason for row in preview.skipped_rows if row.entry] == ["Already a member."]
@@ -225,14 +225,14 @@ def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory
 def test_holidays_import_from_calendar_or_csv(team: Organisation, ada: Person) -> None:
     client, next_year = make_api_client(ada), timezone.localdate().year + 1
     # CALENDAR has a nine-day event and a timed event, which cannot be imported.
-    response = client.post("/api/v1/business-days/list?partly=true", CALENDAR, content_type="text/calendar")
+    response = client.post("/api/v1/business-days/import?partly=true", CALENDAR, content_type="text/calendar")
     assert (response.status_code, len(response.json()["unreadable"])) == (200, 1)
     assert Holiday.objects.filter(organisation=team).count() == 9
     # The first date is ambiguous; the second is already in the calendar.
     table = f"Datum;Feiertag\n03/04/{next_year};Party\n24.12.2030;Christmas Eve\n"
     preview = build_preview(HOLIDAY_IMPORTER, ImportContext(team, ada), table.encode())
     assert (preview.has_ambiguous_dates, len(preview.skipped_rows), len(preview.invalid_rows)) == (True, 1, 1)
-    client.post("/api/v1/business-days/list?dates=day", table, content_type="text/csv")
+    client.post("/api/v1/business-days/import?dates=day", table, content_type="text/csv")
     assert Holiday.objects.get(name="Party").day == date(next_year, 4, 3)
     assert Holiday.objects.filter(organisation=team).count() == 10
 

@@ -18,7 +18,7 @@ def test_upload_is_previewed_corrected_and_imported(settings: Any, ada: Person) 
     with localhost_site(settings) as base_url, open_page(base_url) as page:
         sign_in_with_password(page, ada.email)
         page.wait_for_url("**/")
-        page.goto("/people/holidays/list/")
+        page.goto("/people/holidays/import/")
         page.get_by_label("File (optional)").set_input_files(
             {"name": "tage.csv", "mimeType": "text/csv", "buffer": TABLE}
         )

@@ -104,7 +104,7 @@ def test_override_and_rotation_changes_are_restricted(team, rotation, rae, theo)
 
 def test_override_more_than_a_year_ahead_is_rejected(team, rotation, theo, beth) -> None:
     form_data = {"person": beth.pk, "starts_at": "9999-12-31T09:00", "ends_at": "9999-12-31T17:00"}
-    page = sign_in(theo).post("/people/on-call/primary/covers/", form_data)
+    page = sign_in(theo).post("/people/on-call/primary/overrides/", form_data)
     assert page.status_code == 422
     assert "must be within the next year" in page.content.decode()
 

@@ -176,8 +176,9 @@ def test_pickers_exclude_hidden_objects(
 
 
 PAGES = (
-    "/incidents/new/", "/signals/", "/freezes/", "/authority/", "/people/on-call/", "/people/roles/founder/",
-    "/figures/", "/rollbacks/",
+    "/incidents/new/", "/automatic-rollbacks/", "/freezes/", "/eligible-approvers/", "/people/on-call/",
+    "/people/roles/founder/",
+    "/incident-metrics/", "/rollbacks/",
 )  # fmt: skip
 
 

@@ -20,7 +20,7 @@ from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import TokenFactory
 from tests.accounts.test_second_factors import enrol_totp, get_totp_code
 
-MFA_SETUP_URL = "/profile/second-factor/"
+MFA_SETUP_URL = "/profile/two-factor/"
 
 
 def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
@@ -28,7 +28,7 @@ def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
         mfa_policy.set_required(ada.organisation, True, by=ada)
     browser = sign_in(ada)
     enrol_totp(browser)
-    assert browser.post("/people/access/second-factor/", {"wanted": "yes"}).status_code == 302
+    assert browser.post("/people/access/two-factor/", {"wanted": "yes"}).status_code == 302
     assert Event.objects.filter(kind="second_factor.demanded", actor=ada).count() == 1
     assert browser.get("/people/access/").status_code == 200
 
@@ -58,7 +58,7 @@ def test_privileged_user_without_mfa_is_redirected_to_setup(ada: Person, rae: Pe
 def test_mfa_setup_links_back_to_requested_page(ada: Person, rae: Person) -> None:
     enrol_totp(sign_in(ada))
     client = make_api_client(ada)
-    response = client.put("/api/v1/second-factor", json.dumps({"demanded": True}), content_type="application/json")
+    response = client.put("/api/v1/two-factor-policy", json.dumps({"demanded": True}), content_type="application/json")
     assert response.json()["demanded"] is True
     browser = sign_in(rae)
     browser.get("/incidents/?state=open")

@@ -265,7 +265,7 @@ def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, pr
     browser.post(
         "/people/roles/shop-crew/grants/", {"place": f"service:{production.service_id}", "rights": ["operate"]}
     )
-    browser.post("/people/roles/shop-crew/substitutes/", {"person_0": str(rae.pk)})
+    browser.post("/people/roles/shop-crew/backup-approvers/", {"person_0": str(rae.pk)})
     role = get_role(team, "shop-crew")
     assert (role.name, role.duties, role.permission_codes) == ("Crew", "Acts.", ["see", "tick"])
     assert role.grants.get().permission_codes == ["operate"]
@@ -283,7 +283,7 @@ def test_role_changes_require_reauthentication(ada: Person, team: Organisation) 
         {**method, "at": method["at"] - 3600} for method in session["account_authentication_methods"]
     ]
     session.save()
-    for path in ("additions/", "founder/changes/", "founder/grants/", "founder/substitutes/"):
+    for path in ("additions/", "founder/changes/", "founder/grants/", "founder/backup-approvers/"):
         response = browser.post(f"/people/roles/{path}", {"name": "Raised", "rights": ["approve"]})
         assert response["Location"].startswith("/accounts/reauthenticate/"), path
     assert not Role.objects.filter(organisation=team, name="Raised").exists()
@@ -299,7 +299,7 @@ def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisat
     grant = {"service": "shop", "environment": "production", "rights": ["operate"]}
     assert client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()["grants"] == [grant]
     substitutes_response = client.put(
-        "/api/v1/roles/shop-crew/substitutes", {"people": [str(sam.pk)]}, content_type=content_type
+        "/api/v1/roles/shop-crew/backup-approvers", {"people": [str(sam.pk)]}, content_type=content_type
     )
     assert substitutes_response.json()["substitutes"] == [str(sam.pk)]
     # Manage a user's roles, contact details and status.
@@ -325,7 +325,7 @@ def test_role_api_checks_permissions_scopes_and_references(
     )
     assert missing_scope.json()["code"] == "scope_missing"
     unknown = make_api_client(ada).put(
-        "/api/v1/roles/founder/substitutes", {"people": [str(uuid4())]}, content_type=content_type
+        "/api/v1/roles/founder/backup-approvers", {"people": [str(uuid4())]}, content_type=content_type
     )
     assert (unknown.status_code, unknown.json()["code"]) == (422, "unknown_reference")
     assert make_api_client(sam).get(f"/api/v1/people/{ada.pk}").status_code == 403

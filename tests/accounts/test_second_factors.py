@@ -20,7 +20,7 @@ from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
 
-LOGIN, MFA_URL, REAUTH_URL = "/accounts/login/", "/accounts/second-factor/", "/accounts/reauthenticate/"
+LOGIN, MFA_URL, REAUTH_URL = "/accounts/login/", "/accounts/two-factor/", "/accounts/reauthenticate/"
 TOKEN = {"name": "pipeline", "scopes": ["read"], "days": "30"}
 
 

@@ -73,7 +73,7 @@ def test_login_does_same_work_for_known_and_unknown_email(ada: Person) -> None:
 
 def test_wrong_mfa_code_and_deactivated_sign_in_are_audited(ada: Person, rae: Person) -> None:
     enrol_totp(sign_in(ada))
-    start_mfa_login(ada).post("/accounts/second-factor/", {"code": "000000"})
+    start_mfa_login(ada).post("/accounts/two-factor/", {"code": "000000"})
     lifecycle.deactivate_person(rae, by=ada)
     Client().post(LOGIN, {"login": rae.email, "password": PASSWORD})
     assert record_queued_failures() == 2

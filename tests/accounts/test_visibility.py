@@ -41,6 +41,7 @@ from rollback_portal.api import api
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.openapi import omit_deprecated
 from tests.rollbacks.conftest import Scenario, scenario
 
 __all__ = ["scenario"]
@@ -52,11 +53,11 @@ OBJECT_KIND_BY_PREFIX = {
     "/incidents/": "incident",
     "/status/": "incident",
     "/rollbacks/": "rollback",
-    "/rollbacks/forward/": "environment",
+    "/rollbacks/roll-forward/": "environment",
     "/approvals/": "question",
-    "/approvals/debts/": "debt",
+    "/approvals/pending-acknowledgements/": "debt",
     "/approvals/break-glass/": "glass",
-    "/debts/": "debt",
+    "/pending-acknowledgements/": "debt",
     "/break-glass/": "glass",
     "/rules/": "rule",
     "/freezes/": "freeze",
@@ -67,12 +68,12 @@ OBJECT_KIND_BY_PREFIX = {
     "/updates/": "update",
     "/notes/": "note",
     "/files/": "file",
-    "/occupancies/": "occupancy",
+    "/reservations/": "occupancy",
     "/windows/": "window",
     "/release-windows/": "window",
-    "/signals/watches/": "watch",
-    "/watches/": "watch",
-    "/signals/rules/": "alert_rule",
+    "/automatic-rollbacks/monitors/": "watch",
+    "/monitors/": "watch",
+    "/automatic-rollbacks/alert-rules/": "alert_rule",
     "/alert-rules/": "alert_rule",
     "/drills/": "drill",
 }
@@ -83,7 +84,7 @@ UNSCOPED_PREFIXES = (
     "/roles/",
     "/tokens/",
     "/group-mappings/",
-    "/waiting-updates/",  # incident-scoped; created only with an approval request and looked up the same way
+    "/pending-updates/",  # incident-scoped; created only with an approval request and looked up the same way
     "/profile/",
     "/set-up/",
     "/playbooks/",
@@ -93,13 +94,14 @@ UNSCOPED_PREFIXES = (
     "/gallery/",
     "/s/",  # the link is the credential
     "/on-call/",  # organisation-wide
-    "/covers/",
+    "/on-call-overrides/",
     "/severities/",
-    "/routes/",  # organisation-wide; administrators only
-    "/drills/of/",  # a playbook
+    "/notification-rules/",  # organisation-wide; administrators only
+    "/metrics/",  # the name of a metric
+    "/drills/playbooks/",  # a playbook
     "/drills/calendars/",
     "/drill-calendars/",
-    "/figures/",  # a metric name
+    "/incident-metrics/",  # a metric name
     "/pickers/",  # a picker name; covered by tests/accounts/test_pickers.py
     "/maintenance/",  # public
     "/subscriptions/",  # authorised by the signed link in the email
@@ -278,7 +280,9 @@ def iter_url_patterns(resolver: Any = None, prefix: str = "/", namespace: str = 
 
 
 PAGES = [(name, path) for name, path in iter_url_patterns() if "^" not in path and name not in EXCLUDED_VIEWS]
-OPERATIONS = [(method, path) for path, methods in api.get_openapi_schema()["paths"].items() for method in methods]
+OPERATIONS = [
+    (method, path) for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items() for method in methods
+]
 
 
 def get_object_kind(path: str) -> str:

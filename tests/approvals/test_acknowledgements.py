@@ -98,19 +98,19 @@ def test_page_lists_own_acknowledgements_until_confirmed(team: Any) -> None:
     browser = sign_in(team.ava)
     page = browser.get("/approvals/").content.decode()
     assert "Pending acknowledgements" in page
-    assert f"/approvals/debts/{own_ack.pk}/" in page
+    assert f"/approvals/pending-acknowledgements/{own_ack.pk}/" in page
     assert str(other_ack.pk) not in page
-    assert browser.post(f"/approvals/debts/{other_ack.pk}/acknowledgement/").status_code == 403
-    assert browser.post(f"/approvals/debts/{own_ack.pk}/acknowledgement/").status_code == 302
+    assert browser.post(f"/approvals/pending-acknowledgements/{other_ack.pk}/acknowledgement/").status_code == 403
+    assert browser.post(f"/approvals/pending-acknowledgements/{own_ack.pk}/acknowledgement/").status_code == 302
     assert "Pending acknowledgements" not in browser.get("/approvals/").content.decode()
 
 
 def test_api_lists_and_confirms_only_own_acknowledgements(team: Any) -> None:
     own_ack, other_ack = create_acknowledgements(team)
     client = make_api_client(team.ava, "write")
-    body = client.get("/api/v1/debts").json()
+    body = client.get("/api/v1/pending-acknowledgements").json()
     assert [(item["id"], item["acknowledged_at"]) for item in body["items"]] == [(str(own_ack.pk), None)]
-    assert client.post(f"/api/v1/debts/{other_ack.pk}/acknowledgement").status_code == 403
-    response = client.post(f"/api/v1/debts/{own_ack.pk}/acknowledgement")
+    assert client.post(f"/api/v1/pending-acknowledgements/{other_ack.pk}/acknowledgement").status_code == 403
+    response = client.post(f"/api/v1/pending-acknowledgements/{own_ack.pk}/acknowledgement")
     assert (response.status_code, response.json()["acknowledged_at"] is None) == (201, False)
-    assert client.get("/api/v1/debts").json()["items"] == []
+    assert client.get("/api/v1/pending-acknowledgements").json()["items"] == []

@@ -142,7 +142,7 @@ def test_escalation_policy_comes_from_strictest_rule_that_has_one(
     preview = get_preview(team, production, procedure="portal-rollback")
     assert preview.policy_decision.name == "Portal rollback, revision 1"
     assert preview.escalation_levels == ("After 5 minutes: On-Call Engineer", "After 15 minutes: CTO or Founder")
-    page = sign_in(ada).get("/authority/?procedure=portal-rollback").content.decode()
+    page = sign_in(ada).get("/eligible-approvers/?procedure=portal-rollback").content.decode()
     assert "After 15 minutes: CTO or Founder" in page
 
 
@@ -173,7 +173,7 @@ def test_slots_are_matched_to_distinct_people(eligible: list[list[str]], unfille
 def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None) -> None:
     mia = PersonFactory(organisation=team, name="Mia", email="mia@team.example", roles=["founder"])
     browser, client = sign_in(mia), make_api_client(mia)
-    page = browser.get(f"/authority/?procedure=portal-rollback&severity=P1&environment={production.pk}")
+    page = browser.get(f"/eligible-approvers/?procedure=portal-rollback&severity=P1&environment={production.pk}")
     text = compact_html(page)
     assert page.status_code == 200
     assert "Not enough eligible approvers" in text
@@ -181,7 +181,7 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     assert 'href="mailto:mia@team.example"' in text
     assert "no phone number" in text
     body = client.get(
-        "/api/v1/authority?procedure=portal-rollback&severity=P1&service=portal&environment=production"
+        "/api/v1/eligible-approvers?procedure=portal-rollback&severity=P1&service=portal&environment=production"
     ).json()
     assert (body["possible"], body["because"]) == (
         False,
@@ -203,12 +203,12 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     ],
 )
 def test_api_rejects_invalid_query(team: Any, ada: Any, production: Any, query: str, code: str) -> None:
-    response = make_api_client(ada).get(f"/api/v1/authority?{query}")
+    response = make_api_client(ada).get(f"/api/v1/eligible-approvers?{query}")
     assert (response.status_code, response.json()["code"]) == (422, code)
 
 
 def test_page_shows_error_for_invalid_choice(ada: Any) -> None:
-    page = sign_in(ada).get("/authority/?severity=P9&environment=x&procedure=nowhere")
+    page = sign_in(ada).get("/eligible-approvers/?severity=P9&environment=x&procedure=nowhere")
     assert page.status_code == 422
     assert "P9 is not one of the available choices" in page.content.decode()
 

@@ -245,7 +245,7 @@ def test_self_approval_applies_until_second_person_joins(team: Any, ada: Any) ->
     playbook = SubjectPolicy("Quick rollback", {"all_of": ["technical-lead"]})
     browser = sign_in(ada)
     assert "No other approvers" in browser.get("/rules/").content.decode()
-    browser.post("/rules/working-alone/")
+    browser.post("/rules/self-approval/")
     context = {"kind": "rollback.start", "environment": environment, "impacts": ["restore"], "otherwise": playbook}
     assert evaluate_policy(team, **context).needs_no_approval
     assert "No other approvers" not in browser.get("/rules/").content.decode()

@@ -102,7 +102,7 @@ def test_non_admin_can_read_but_not_change_rules(team: Any, ada: Any, priya: Any
         assert browser.post(path, {"name": "Mine"}).status_code == 403
     stakeholder_browser = sign_in(PersonFactory(organisation=team, roles=["stakeholder"]))
     assert stakeholder_browser.get("/rules/").status_code == 403
-    assert stakeholder_browser.get("/authority/").status_code == 403
+    assert stakeholder_browser.get("/eligible-approvers/").status_code == 403
 
 
 def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:

@@ -17,10 +17,16 @@ from apps.accounts.access.tokens import create_token, revoke_token
 from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
 from rollback_portal.api import api
+from tests.openapi import omit_deprecated
 from tests.security.actors import capture_queries
 
 EXCLUDED_URL_RE = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
-SEARCHES = ("/services/?find=portal", "/people/?find=er", "/figures/?by=service", "/figures/?by=playbook")
+SEARCHES = (
+    "/services/?find=portal",
+    "/people/?find=er",
+    "/incident-metrics/?by=service",
+    "/incident-metrics/?by=playbook",
+)
 API = "/api/"
 
 
@@ -62,7 +68,9 @@ def crawl_pages(client: Client, *start_urls: str) -> dict[str, str]:
 
 def list_api_urls(api_client: Client, incident: Incident) -> list[str]:
     """Return the organisation and incident GET endpoints that need no further parameters."""
-    get_paths = [path for path, methods in api.get_openapi_schema()["paths"].items() if "get" in methods]
+    get_paths = [
+        path for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items() if "get" in methods
+    ]
     urls = [re.sub(r"(?<=/incidents/){\w+}", str(incident.pk), path) for path in get_paths]
     responses = {url: api_client.get(url) for url in urls if "{" not in url}
     return [url for url, response in responses.items() if response.status_code == 200 and not response.streaming]

@@ -22,7 +22,7 @@ from tests.stories.demo import Instance
 
 TEAM = "motion-mavericks"
 COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # size of each instance, in large companies
-UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--second", f"technical-lead@{TEAM}.example")
+UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--approver", f"technical-lead@{TEAM}.example")
 WARMUP_ROUNDS, ROUNDS = 3, 9
 MAX_RATIO = 1.5
 UUID_RE = re.compile(r"[0-9a-f-]{36}")

@@ -25,7 +25,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 
 SMALL, LARGE = 300, 1_200
-SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-record"
+SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-audit-log"
 
 
 def append_events(organisation: Any, count: int) -> None:
@@ -76,7 +76,7 @@ def verify_in_database(organisation: Any, settings: Any) -> int:
 
 def verify_with_script(export: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> str:
     """Verify an export with the standalone script and return its output."""
-    monkeypatch.setattr(sys, "argv", ["verify-record", str(export), "--anchors", str(settings.ANCHOR_FILE)])
+    monkeypatch.setattr(sys, "argv", ["verify-audit-log", str(export), "--anchors", str(settings.ANCHOR_FILE)])
     with contextlib.redirect_stdout(io.StringIO()) as stdout, pytest.raises(SystemExit) as exc_info:
         runpy.run_path(str(SCRIPT), run_name="__main__")
     assert not exc_info.value.code, stdout.getvalue()
@@ -87,7 +87,7 @@ def test_verification_cost_per_entry_is_constant(
     transactional_db: None, tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     organisation = OrganisationFactory()
-    calls_per_entry: dict[str, list[float]] = {"audit verify": [], "bin/verify-record": []}
+    calls_per_entry: dict[str, list[float]] = {"audit verify": [], "bin/verify-audit-log": []}
     for size in (SMALL, LARGE):
         append_events(organisation, size - 1)  # the export is an entry as well
         settings.ANCHOR_FILE.unlink(missing_ok=True)
@@ -98,6 +98,6 @@ def test_verification_cost_per_entry_is_constant(
         assert f" {size} records" in verify_with_script(export, settings, monkeypatch)
         calls_per_entry["audit verify"].append(count_calls(lambda: verify_in_database(organisation, settings)) / size)
         steps = count_calls(lambda export=export: verify_with_script(export, settings, monkeypatch))  # type: ignore[misc]
-        calls_per_entry["bin/verify-record"].append(steps / size)
+        calls_per_entry["bin/verify-audit-log"].append(steps / size)
     for verifier, (small, large) in calls_per_entry.items():
         assert large < 1.05 * small, verifier

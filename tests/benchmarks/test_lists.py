@@ -34,10 +34,20 @@ from tests.providers.factories import ConnectionFactory
 FEW, MANY = 21, 42  # both are more than one page
 PAGES = (
     "/", "/services/", "/services/?find=service", "/playbooks/", "/matrix/", "/drills/", "/people/",
-    "/people/?find=person", "/people/access/", "/routes/", "/signals/", "/status-page/", "/subscribers/",
-    "/figures/?by=service",
+    "/people/?find=person", "/people/access/", "/notification-rules/", "/automatic-rollbacks/",
+    "/status-page/", "/subscribers/",
+    "/incident-metrics/?by=service",
 )  # fmt: skip
-LISTS = ("services", "playbooks", "matrix", "drills/coming", "people", "routes", "watches", "subscribers")
+LISTS = (
+    "services",
+    "playbooks",
+    "matrix",
+    "drills/upcoming",
+    "people",
+    "notification-rules",
+    "monitors",
+    "subscribers",
+)
 PLAYBOOK = """version: 1
 slug: playbook-{number}
 name: Playbook {number}

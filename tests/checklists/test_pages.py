@@ -61,17 +61,17 @@ def test_api_lists_and_completes_items(api_client_for, ian, incident, item):
     client = api_client_for(ian)
     checklist_json = client.get(f"/incidents/{incident.pk}/checklists").json()["items"][0]
     assert [entry["state"] for entry in checklist_json["items"]] == ["open", "open", "open"]
-    response = client.post(f"/checklist-items/{item.pk}/ticks", {"result": "done", "evidence": "graph 7"})
+    response = client.post(f"/checklist-items/{item.pk}/completions", {"result": "done", "evidence": "graph 7"})
     assert (response.status_code, response.json()["item"]["state"]) == (201, "done")
     checklist_json = client.get(f"/incidents/{incident.pk}/checklists").json()["items"][0]
     assert checklist_json["items"][0]["ticked"]["person"]["name"] == "Ian Commander"
-    assert client.post(f"/checklist-items/{item.pk}/ticks", {"result": "perhaps"}).json()["field"] == "result"
+    assert client.post(f"/checklist-items/{item.pk}/completions", {"result": "perhaps"}).json()["field"] == "result"
 
 
 def test_api_returns_404_for_other_organisation(api_client_for, mallory, incident, item):
     client = api_client_for(mallory)
     assert client.get(f"/incidents/{incident.pk}/checklists").status_code == 404
-    assert client.post(f"/checklist-items/{item.pk}/ticks", {"result": "done"}).status_code == 404
+    assert client.post(f"/checklist-items/{item.pk}/completions", {"result": "done"}).status_code == 404
 
 
 def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for, ian, incident, item):

@@ -161,10 +161,10 @@ def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident,
     )
     pending_update = response.json()
     assert (response.status_code, pending_update["state"], pending_update["text"]) == (202, "open", UPDATE_TEXT)
-    pending_updates = api_client_for(cleo).get(f"/incidents/{incident.pk}/waiting-updates").json()["items"]
+    pending_updates = api_client_for(cleo).get(f"/incidents/{incident.pk}/pending-updates").json()["items"]
     assert [entry["approval"] for entry in pending_updates] == [pending_update["approval"]]
-    assert api_client_for(cleo).post(f"/waiting-updates/{pending_update['id']}/withdrawal").status_code == 403
-    assert api_client_for(ian).post(f"/waiting-updates/{pending_update['id']}/withdrawal").json()["state"] == "void"
+    assert api_client_for(cleo).post(f"/pending-updates/{pending_update['id']}/withdrawal").status_code == 403
+    assert api_client_for(ian).post(f"/pending-updates/{pending_update['id']}/withdrawal").json()["state"] == "void"
     assert not Update.objects.exists()
 
 
@@ -180,8 +180,8 @@ def test_service_token_cannot_request_approval(client, incident, rule) -> None:
 def test_foreign_pending_update_returns_404(api_client_for, ian, mallory, incident, rule) -> None:
     submit_update(incident, ian)
     pending_update = PendingUpdate.objects.get()
-    foreign = api_client_for(mallory).post(f"/waiting-updates/{pending_update.pk}/withdrawal")
-    missing = api_client_for(mallory).post(f"/waiting-updates/{incident.pk}/withdrawal")
+    foreign = api_client_for(mallory).post(f"/pending-updates/{pending_update.pk}/withdrawal")
+    missing = api_client_for(mallory).post(f"/pending-updates/{incident.pk}/withdrawal")
     assert (foreign.status_code, foreign.content) == (missing.status_code, missing.content)
     assert foreign.status_code == 404
 
@@ -190,7 +190,7 @@ def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident,
     browser = browser_for(ian)
     form = {"audience": "public", "text": UPDATE_TEXT, "phase": "", "next_update_minutes": "15"}
     response = browser.post(f"/incidents/{incident.pk}/updates/", form)
-    assert response.headers["Location"] == f"/incidents/{incident.pk}/updates/waiting/"
+    assert response.headers["Location"] == f"/incidents/{incident.pk}/updates/pending/"
     author_html = browser.get(response.headers["Location"]).content.decode()
     assert "Withdraw" in author_html
     pending_update = PendingUpdate.objects.get()
@@ -198,7 +198,7 @@ def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident,
     assert "Review request" in approver_html
     assert "Withdraw" not in approver_html
     withdrawal_response = browser_for(ian).post(
-        f"/incidents/{incident.pk}/updates/waiting/{pending_update.pk}/withdrawal/"
+        f"/incidents/{incident.pk}/updates/pending/{pending_update.pk}/withdrawal/"
     )
     assert withdrawal_response.status_code == 302
     assert not approval.get_pending(incident).exists()

@@ -63,7 +63,7 @@ def test_updates_are_held_until_pagerduty_incident_is_linked(
     lifecycle.resolve(incident, by=ian)
     deliver()
     assert get_pagerduty_incident(provider_simulators)["status"] == "resolved"
-    (linked_incident,) = api_client_for(ian).get(f"/incidents/{incident.pk}/counterparts").json()["items"]
+    (linked_incident,) = api_client_for(ian).get(f"/incidents/{incident.pk}/linked-incidents").json()["items"]
     assert linked_incident == {"connection": str(pager.pk), "name": "Pager", "reference": PAGERDUTY_INCIDENT_ID}
 
 

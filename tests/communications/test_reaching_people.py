@@ -232,7 +232,7 @@ def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp
     with push_service(browser) as endpoint:
         assert browser_for(mia).post("/profile/devices/", browser.build_subscription(endpoint)).status_code == 302
         assert "Test notification queued for email and" in _get_text(
-            browser_for(mia).post("/profile/notifications/trials/", follow=True)
+            browser_for(mia).post("/profile/notifications/test/", follow=True)
         )
         delivery.deliver_due()
     assert browser.got[0]["title"] == smtp_server.mails[0]["Subject"] == "Test notification"

@@ -245,11 +245,14 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
 def test_api_creates_and_retires_routes(api_client_for, client, amy, make_connection):
     api_client = api_client_for(amy, scopes=("read", "write", "admin"))
     body = {"name": "Partners", "audience": "public", "connection": str(make_connection("slack").pk)}
-    response = api_client.post("/routes", body)
+    response = api_client.post("/notification-rules", body)
     assert response.status_code == 201, response.content
-    assert [entry["name"] for entry in api_client.get("/routes").json()["items"]] == ["Partners"]
-    assert client.delete(f"/api/v1/routes/{response.json()['id']}", headers=api_client.headers).status_code == 204
-    assert api_client.get("/routes").json()["items"] == []
+    assert [entry["name"] for entry in api_client.get("/notification-rules").json()["items"]] == ["Partners"]
+    assert (
+        client.delete(f"/api/v1/notification-rules/{response.json()['id']}", headers=api_client.headers).status_code
+        == 204
+    )
+    assert api_client.get("/notification-rules").json()["items"] == []
 
 
 @pytest.mark.django_db(transaction=True)
@@ -267,4 +270,4 @@ def test_channel_list_describes_what_each_receives(incident, agencies, amy, brow
     content_by_channel = {entry.name: entry.carries for entry in get_channel_inventory(amy)}
     assert any("approval requests" in description for description in content_by_channel["#incidents"])
     assert content_by_channel["a@agency.example, b@agency.example"] == ["stakeholder updates for Agencies"]
-    assert "#incidents" in browser_for(amy).get("/routes/").content.decode()
+    assert "#incidents" in browser_for(amy).get("/notification-rules/").content.decode()

@@ -25,7 +25,7 @@ from tests.incidents.factories import IncidentFactory, create_production_environ
 from tests.providers.factories import ConnectionFactory
 
 ADA = "ada@agency.example"
-SUBSCRIBE_URL = "/status/motion/mails/"
+SUBSCRIBE_URL = "/status/motion/subscribe/"
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ def deliver():
 @pytest.mark.django_db(transaction=True)
 def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident, ian, provider_simulators, settings):
     settings.BASE_URL = "https://portal.example"
-    assert 'href="/status/motion/mails/"' in client.get("/status/motion/").content.decode()
+    assert 'href="/status/motion/subscribe/"' in client.get("/status/motion/").content.decode()
     response = client.post(SUBSCRIBE_URL, {"address": " Ada@agency.example "})
     assert "Check your email" in response.content.decode()
     # Before confirming, Ada gets only the confirmation email.
@@ -85,7 +85,7 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
     assert "Confirm your subscription within 24 hours" in confirmation_email["text"]
     assert "Confirm subscription" in client.get(page).content.decode()
     assert not Subscription.objects.exclude(confirmed_at=None).exists()  # GET does not confirm
-    assert client.post(f"{page}/agreement").url == f"{page}?kept"
+    assert client.post(f"{page}/confirmation").url == f"{page}?kept"
     # After confirming, she gets updates.
     post_update(incident, by=ian, audience="public", text="Some links fail.", next_update_minutes=15)
     deliver()
@@ -104,7 +104,7 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
 
 def test_subscribe_page_hides_incident_title_until_public_update(client, organisation, incident, ian):
     Incident.objects.filter(pk=incident.pk).update(externally_visible=True)
-    (public_incident,) = client.get("/status/motion/notice.json").json()["incidents"]
+    (public_incident,) = client.get("/status/motion/banner.json").json()["incidents"]
     url = f"{SUBSCRIBE_URL}?incident={public_incident['id']}"
     assert client.get(url).status_code == client.post(url, {"address": ADA}).status_code == 404
     assert not Subscription.objects.exists()
@@ -146,8 +146,8 @@ def test_shared_link_subscriber_gets_its_audience_updates_until_revoked(
 ):
     link = shared_links.create_link(incident, by=ian, audience="stakeholder")
     path = reverse("communications:link", args=[shared_links.get_token(link)])
-    assert f"{path}/mails" in client.get(path).content.decode()
-    assert client.post(f"{path}/mails", {"address": ADA}).status_code == 200
+    assert f"{path}/subscribe" in client.get(path).content.decode()
+    assert client.post(f"{path}/subscribe", {"address": ADA}).status_code == 200
     subscriptions.confirm(Subscription.objects.get())
     for audience in ("internal", "stakeholder"):
         post_update(incident, by=ian, audience=audience, text=f"For {audience}.")

@@ -29,8 +29,9 @@ def build_events_table() -> str:
 def build_operations_table() -> str:
     """Return the table of every operation of the API."""
     from rollback_portal.api import api
+    from tests.openapi import omit_deprecated
 
-    document: dict[str, Any] = api.get_openapi_schema()
+    document: dict[str, Any] = omit_deprecated(api.get_openapi_schema())
     rows = [
         f"| `{method.upper()} {path.removeprefix('/api/v1')}` | {operation['summary']} |"
         for path, methods in document["paths"].items()

@@ -15,13 +15,14 @@ from django.test import Client
 from rollback_portal.api import api
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.conventions.sources import read_document
+from tests.openapi import omit_deprecated
 from tests.playbooks.seeds import SEEDS
 from tests.rollbacks.conftest import scenario
 
 __all__ = ["scenario"]
 
 JSON = "application/json"
-SCHEMA = api.get_openapi_schema()
+SCHEMA = omit_deprecated(api.get_openapi_schema())
 BLOCKS = re.findall(r"```sh\n(.*?)```", read_document("api.md"), re.DOTALL)
 FILES = {"@ROLLBACK.md": SEEDS["partpulse"].read_text()}
 ASSIGNMENT_RE = re.compile(r"^([A-Z_]+)=\$\((curl .*?)\s*\|\s*jq -r (\.[\w.]+)\)$", re.DOTALL)

@@ -16,8 +16,9 @@ from django.test import Client
 from apps.accounts.models import Person
 from rollback_portal.api import api
 from tests.accounts.conftest import make_api_client
+from tests.openapi import omit_deprecated
 
-OPENAPI_SCHEMA = api.get_openapi_schema()
+OPENAPI_SCHEMA = omit_deprecated(api.get_openapi_schema())
 SCHEMAS = OPENAPI_SCHEMA["components"]["schemas"]
 OPERATIONS = [
     (method, path, operation)

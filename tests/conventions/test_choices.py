@@ -12,6 +12,7 @@ from pydantic import ValidationError
 
 from apps.accounts import rest_api
 from rollback_portal.api import api
+from tests.openapi import omit_deprecated
 
 # Form field → API operation ID and field name.
 FORM_TO_API_FIELD = {
@@ -25,24 +26,24 @@ FORM_TO_API_FIELD = {
     "RuleForm.kinds": "create_rule kinds",
     "RuleForm.severities": "create_rule severities",
     "RuleForm.impacts": "create_rule impacts",
-    "ApproverPreviewForm.kind": "get_authority kind",
-    "ApproverPreviewForm.severity": "get_authority severity",
+    "ApproverPreviewForm.kind": "get_eligible_approvers kind",
+    "ApproverPreviewForm.severity": "get_eligible_approvers severity",
     "DeclareForm.severity": "create_incident severity",
     "IncidentFilterForm.state": "list_incidents state",
     "IncidentFilterForm.severity": "list_incidents severity",
-    "MetricFilterForm.of": "get_figures of",
-    "MetricFilterForm.severity": "get_figures severity",
-    "WatchForm.severity": "create_watch severity",
+    "MetricFilterForm.of": "get_metrics of",
+    "MetricFilterForm.severity": "get_metrics severity",
+    "WatchForm.severity": "create_monitor severity",
     "AlertRuleForm.severity": "create_alert_rule severity",
-    "ItemResultForm.result": "create_tick result",
+    "ItemResultForm.result": "create_completion result",
     "OutcomeForm.outcome": "create_drill_outcome outcome",
     "LinkForm.audience": "create_link audience",
-    "RouteForm.audience": "create_route audience",
-    "RouteForm.moment": "create_route moment",
+    "RouteForm.audience": "create_notification_rule audience",
+    "RouteForm.moment": "create_notification_rule moment",
     "UpdateForm.audience": "create_update audience",
     "UpdateForm.phase": "create_update phase",
-    "ChannelMentionForm.everybody": "put_loudness everybody",
-    "ChannelMentionForm.present": "put_loudness present",
+    "ChannelMentionForm.everybody": "set_mention_policy everybody",
+    "ChannelMentionForm.present": "set_mention_policy present",
 }
 EXEMPT_FIELDS = {
     "PublicVersionForm.sections": "a query parameter that ignores unknown values",
@@ -78,7 +79,7 @@ def _iter_subclasses(base: type) -> Iterator[Any]:
 def get_api_choices(api_field: str) -> set[str]:
     """Return the choices that the OpenAPI schema lists for a body or query field."""
     operation_id, name = api_field.split()
-    document = api.get_openapi_schema()
+    document = omit_deprecated(api.get_openapi_schema())
     operation = next(
         candidate
         for path in document["paths"].values()

@@ -16,6 +16,7 @@ from apps.playbooks.definition import placeholders
 from apps.playbooks.file_format import parser, schema
 from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
 from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
+from rollback_portal.environment import DEPRECATED_NAMES
 from tests.conventions import tables
 from tests.conventions.sources import (
     DOCUMENTS,
@@ -127,7 +128,7 @@ def find_documented_env_vars() -> set[str]:
 
 
 def test_operate_md_lists_exactly_the_env_vars_in_use() -> None:
-    assert find_documented_env_vars() == find_env_vars_in_code()
+    assert find_documented_env_vars() == find_env_vars_in_code() - set(DEPRECATED_NAMES.values())
 
 
 def get_project_commands() -> set[str]:
@@ -141,7 +142,7 @@ def test_operate_md_lists_exactly_the_project_commands() -> None:
         cells[0].strip("`").split()[1]
         for cells in parse_table_rows(get_section(read_document("operate.md"), "Commands"))
     }
-    assert documented == get_project_commands()
+    assert documented == get_project_commands() - {"reseal"}  # deprecated
 
 
 @pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
@@ -256,11 +257,11 @@ def test_documented_playbook_fields_match_schema() -> None:
 
 
 def _iter_schema_fields(node: object) -> Iterator[str]:
-    """Yield every property name in a JSON schema, recursively."""
+    """Yield every property name in a JSON schema that is not deprecated, recursively."""
     if isinstance(node, dict):
         for name, child in node.items():
             if name == "properties" and isinstance(child, dict):
-                yield from child
+                yield from (field for field, field_schema in child.items() if not field_schema.get("deprecated"))
             yield from _iter_schema_fields(child)
     elif isinstance(node, list):
         for child in node:

@@ -97,11 +97,11 @@ def test_patch_environment_keeps_other_fields(production: Environment, admin: Cl
 def test_deployment_verdict_requires_reason(production: Environment, commander: Client, mallory: Person) -> None:
     release = DeploymentFactory(environment=production)
 
-    response = post(commander, f"/deployments/{release.pk}/verdict", {"good": True, "reason": "Four quiet days"})
+    response = post(commander, f"/deployments/{release.pk}/status", {"good": True, "reason": "Four quiet days"})
 
     assert (response.status_code, response.json()["good"]) == (201, True)
     assert commander.get(f"/api/v1/deployments/{release.pk}").json() == response.json()
-    assert post(commander, f"/deployments/{release.pk}/verdict", {"good": True, "reason": ""}).status_code == 422
+    assert post(commander, f"/deployments/{release.pk}/status", {"good": True, "reason": ""}).status_code == 422
     assert make_api_client(mallory).get(f"/api/v1/deployments/{release.pk}").status_code == 404
 
 

@@ -36,9 +36,9 @@ def test_unfreeze_requires_two_people(production: Environment, ivo: Person, ada:
     run_command("freeze", "--user", ivo.email)
 
     with pytest.raises(CommandError, match="You cannot approve your own request"):
-        run_command("unfreeze", "--user", ivo.email, "--second", ivo.email)
+        run_command("unfreeze", "--user", ivo.email, "--approver", ivo.email)
     assert is_frozen(production)
-    output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
+    output = run_command("unfreeze", "--user", ivo.email, "--approver", ada.email)
 
     assert output == "Rollbacks for all services are no longer frozen.\nNo runs will resume automatically.\n"
     assert not is_frozen(production)
@@ -53,7 +53,7 @@ def test_unfreeze_without_second_person_leaves_request_open(production: Environm
 
     assert "A second user must approve at /freezes/" in run_command("unfreeze", "--user", ivo.email)
     assert is_frozen(production)
-    run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
+    run_command("unfreeze", "--user", ivo.email, "--approver", ada.email)
     assert not is_frozen(production)
 
 
@@ -76,9 +76,9 @@ def test_unfreeze_all_requires_two_people(production: Environment, ivo: Person, 
     foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
     run_command("freeze", "--user", ivo.email, "--all")
 
-    with pytest.raises(CommandError, match="--all requires --second"):
+    with pytest.raises(CommandError, match="--all requires --approver"):
         run_command("unfreeze", "--user", ivo.email, "--all")
-    output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email, "--all")
+    output = run_command("unfreeze", "--user", ivo.email, "--approver", ada.email, "--all")
 
     assert output.startswith("Rollbacks for all organisations are no longer frozen.")
     assert not is_frozen(production)

@@ -61,6 +61,6 @@ def test_invalid_row_reports_reason(
 ) -> None:
     EnvironmentFactory(service__organisation=mallory.organisation, service__slug="elsewhere")
     request_kwargs = {"data": f"version,date,service,environment\n{row}", "content_type": "text/csv"}
-    response = make_api_client(ada).post("/api/v1/deployments/list", **request_kwargs)
+    response = make_api_client(ada).post("/api/v1/deployments/import", **request_kwargs)
     assert response.status_code == 422
     assert reason in response.json()["detail"]

@@ -142,7 +142,7 @@ def test_page_shows_production_is_pinned(production: Environment, commander: Cli
     page = get_text(commander.get("/services/portal/"))
     assert "Releases to production are blocked." in page
     assert "until someone rolls forward" in page
-    assert f'href="/rollbacks/forward/{production.pk}/"' in page
+    assert f'href="/rollbacks/roll-forward/{production.pk}/"' in page
 
 
 def test_deployment_is_registered_and_marked_good_by_forms(production: Environment, commander: Client) -> None:
@@ -162,7 +162,7 @@ def test_deployment_is_registered_and_marked_good_by_forms(production: Environme
     assert (release.good, release.flags) == (None, ["share", "fast"])
     assert release.migrations[0]["reversible"] is False
 
-    status_url = f"/services/portal/production/deployments/{release.pk}/verdict/"
+    status_url = f"/services/portal/production/deployments/{release.pk}/status/"
     assert commander.post(status_url, {"good": "yes"}).status_code == 422
     commander.post(status_url, {"good": "yes", "reason": "Four quiet days"})
 
@@ -185,7 +185,7 @@ def test_other_tenants_and_stakeholders_cannot_make_changes(
     stranger, stakeholder = make_browser(mallory), make_browser(sam)
 
     assert stranger.get("/services/portal/").status_code == 404
-    assert stranger.post("/services/portal/production/looks/").status_code == 404
+    assert stranger.post("/services/portal/production/sync/").status_code == 404
     assert stranger.get("/services/portal/production/deployments/new/").status_code == 404
     assert stakeholder.get("/services/portal/").status_code == 200
     assert stranger.get("/services/portal/production/change/").status_code == 404
@@ -237,4 +237,4 @@ def test_get_requests_have_no_side_effects(production: Environment, admin: Clien
         before = Service.objects.count(), Freeze.objects.count()
         assert admin.get(path).status_code == 200
         assert (Service.objects.count(), Freeze.objects.count()) == before
-    assert admin.get("/services/portal/production/looks/").status_code == 405
+    assert admin.get("/services/portal/production/sync/").status_code == 405

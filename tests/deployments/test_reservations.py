@@ -37,7 +37,7 @@ def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, to
     # Ivo can request it from Tom, but not twice in a row.
     client = make_browser(ivo)
     assert "Send request to Tom" in client.get("/services/portal/").content.decode()
-    assert client.post("/services/portal/staging/wishes/", {"reason": "A hotfix"}).status_code == 302
+    assert client.post("/services/portal/staging/reservation-requests/", {"reason": "A hotfix"}).status_code == 302
     with pytest.raises(ApplicationError, match="You recently sent Tom a request"):
         reservations.request_from_holder(staging, by=ivo, reason="Now")
     # Ivo cannot release Tom's reservation, and a stakeholder cannot reserve.

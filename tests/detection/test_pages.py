@@ -15,18 +15,20 @@ from tests.detection.test_automatic_rollback import file_reports, poll_watch_now
 def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> None:
     playbook, browser = calm_scenario.publish(WATCHED_PLAYBOOK).playbook, sign_in(calm_scenario.rae)
     form_data = {"playbook": playbook.pk, "environment": calm_scenario.environment.pk, "severity": "P1"}
-    assert browser.post("/signals/watches/", form_data).status_code == 302
-    duplicate_response = browser.post("/signals/watches/", form_data)
+    assert browser.post("/automatic-rollbacks/monitors/", form_data).status_code == 302
+    duplicate_response = browser.post("/automatic-rollbacks/monitors/", form_data)
     assert duplicate_response.status_code == 422
     assert "is already monitored in portal production" in duplicate_response.content.decode()
     watch = Watch.objects.get()
     poll_watch_now(watch)
-    page = browser.get("/signals/").content.decode()
+    page = browser.get("/automatic-rollbacks/").content.decode()
     assert "0 critical user reports in the last 60 min (threshold: 1)." in page
     assert "When a trigger is met, the portal requests approval." in page
 
     # Request and grant a pre-approval.
-    response = browser.post(f"/signals/watches/{watch.pk}/agreement/", {"days": "7", "every_minutes": "60"})
+    response = browser.post(
+        f"/automatic-rollbacks/monitors/{watch.pk}/pre-approval/", {"days": "7", "every_minutes": "60"}
+    )
     assert response.status_code == 302
     approval_request = PreApproval.objects.get().approval_request
     approval_html = sign_in(calm_scenario.ava).get(f"/approvals/{approval_request.pk}/").content.decode()
@@ -35,14 +37,14 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
     for person in (calm_scenario.ava, calm_scenario.cleo):
         vote = {"decision": "approve", "content_hash": approval_request.content_hash}
         assert sign_in(person).post(f"/approvals/{approval_request.pk}/votes/", vote).status_code == 302
-    page = browser.get("/signals/").content.decode()
+    page = browser.get("/automatic-rollbacks/").content.decode()
     assert "Starts automatically until" in page
     assert "pre-approved by Ava and Cleo" in page
 
     # Revoke it, then disable monitoring.
-    assert browser.post(f"/signals/watches/{watch.pk}/revocation/").status_code == 302
-    assert browser.post(f"/signals/watches/{watch.pk}/ending/").status_code == 302
-    assert "No monitored playbooks" in browser.get("/signals/").content.decode()
+    assert browser.post(f"/automatic-rollbacks/monitors/{watch.pk}/revocation/").status_code == 302
+    assert browser.post(f"/automatic-rollbacks/monitors/{watch.pk}/removal/").status_code == 302
+    assert "No monitored playbooks" in browser.get("/automatic-rollbacks/").content.decode()
 
 
 def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, watch: Watch) -> None:
@@ -78,16 +80,16 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
     rule = send("alert-rules", **location, severity="P0", labels={"severity": "critical"})
     assert rule["says"] == "alerts from any source with severity = critical declare a P0 incident in portal production"
     assert send("alert-rules", 422, **location, severity="P0")["field"] == "labels"
-    watch = send("watches", **location, playbook=playbook.slug)
-    assert send(f"watches/{watch['id']}/agreement", days=99, status=422)["field"] == "days"
-    assert send(f"watches/{watch['id']}/agreement", days=1)["agreement"]["state"] == "asked"
+    watch = send("monitors", **location, playbook=playbook.slug)
+    assert send(f"monitors/{watch['id']}/pre-approval", days=99, status=422)["field"] == "days"
+    assert send(f"monitors/{watch['id']}/pre-approval", days=1)["agreement"]["state"] == "asked"
     assert send("user-reports", **location, critical=True)["incident"] is None
-    assert send(f"incidents/{calm_scenario.incident.pk}/verdict", 404, right=True)["code"] == "not_found"
+    assert send(f"incidents/{calm_scenario.incident.pk}/alert-classification", 404, right=True)["code"] == "not_found"
     rows_by_path = {
         path: admin.get(f"/api/v1/{path}").json()["items"]
-        for path in ("watches", "alert-rules", "user-reports", "alarms")
+        for path in ("monitors", "alert-rules", "user-reports", "alarms")
     }
     assert [len(items) for items in rows_by_path.values()] == [1, 1, 1, 0]
-    for path in (f"watches/{watch['id']}/agreement", f"watches/{watch['id']}", f"alert-rules/{rule['id']}"):
+    for path in (f"monitors/{watch['id']}/pre-approval", f"monitors/{watch['id']}", f"alert-rules/{rule['id']}"):
         assert admin.delete(f"/api/v1/{path}").status_code == 204
     assert not AlertRule.objects.filter(retired_at=None).exists()

@@ -151,8 +151,8 @@ def test_calendar_feed_works_until_revoked(playbook, ian, client):
 def test_drill_is_started_and_closed_through_pages(browser_for, ian, stella, playbook, staging):
     browser = browser_for(ian)
     assert "Overdue" in browser.get("/drills/").content.decode()
-    assert "staging" in browser.get("/drills/of/by-hand/").content.decode()
-    response = browser.post("/drills/of/by-hand/start/", {"environment": staging.pk})
+    assert "staging" in browser.get("/drills/playbooks/by-hand/").content.decode()
+    response = browser.post("/drills/playbooks/by-hand/start/", {"environment": staging.pk})
     assert "Put it back" in browser.get(response.url).content.decode()
     drill = Drill.objects.get()
     assert browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked"}).status_code == 422
@@ -165,11 +165,11 @@ def test_api_plans_starts_and_cancels_drills(api_client_for, ian, playbook, envi
     day = str(timezone.localdate())
     response = api_client_for(ian).post("/drills", {"playbook": "by-hand", "day": day, "leader": str(ian.pk)})
     assert (response.status_code, response.json()["leader"]["name"]) == (201, ian.name)
-    assert api_client_for(ian).get("/drills/coming").json()["items"][0]["drill"] == response.json()["id"]
+    assert api_client_for(ian).get("/drills/upcoming").json()["items"][0]["drill"] == response.json()["id"]
     payload = {"playbook": "by-hand", "environment": str(environment.pk)}
     # Starting in production is rejected; staging is allowed.
-    assert api_client_for(ian).post("/drills/practice", payload).status_code == 409
-    drill_json = api_client_for(ian).post("/drills/practice", {**payload, "environment": str(staging.pk)}).json()
+    assert api_client_for(ian).post("/drills/start", payload).status_code == 409
+    drill_json = api_client_for(ian).post("/drills/start", {**payload, "environment": str(staging.pk)}).json()
     assert api_client_for(ian).get(f"/drills/{drill_json['id']}").json()["runs"] == []
     cancel_response = api_client_for(ian).post(
         f"/drills/{drill_json['id']}/cancellation", {"reason": "A real incident"}

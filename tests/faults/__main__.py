@@ -29,8 +29,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seed", type=int, default=None, help="random seed, to repeat an earlier campaign")
     parser.add_argument("--minutes", type=float, default=90.0, help="time limit in minutes (default: 90)")
     parser.add_argument(
-        "--keep", type=Path, default=None, help="directory in which to keep histories, the journal and logs"
+        "--output-dir", type=Path, dest="keep", metavar="DIR", help="directory for histories, the journal and logs"
     )
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="deprecated; use --output-dir")
     parser.add_argument("--environments", type=int, default=16, help="number of concurrent rollbacks (default: 16)")
     parser.add_argument(
         "--production", type=float, default=0.02, help="share of executions that use production timings (default: 0.02)"

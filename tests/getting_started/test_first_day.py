@@ -44,7 +44,7 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     # Step 1: connect production. The simulated Vercel project serves v2.31.0 and has two earlier releases.
     assert get_missing_step() == "No production environment is connected."
     assert "No production environment is connected." in ana.get("/").content.decode()
-    places_html = ana.post("/start/places/", provider_form).content.decode()
+    places_html = ana.post("/start/resources/", provider_form).content.decode()
     assert "https://share.motion-mavericks.example" in places_html
     assert provider_form["token"] not in places_html
     project = places_html.partition('name="place" value="')[2].partition('"')[0]
@@ -93,7 +93,7 @@ def test_release_rolled_back_at_host_is_not_offered_as_good(
     # Roll back from v2.31.0 to v2.30.4 directly at the provider, before connecting it.
     provider_simulators.run_action("vercel", "move", project="prj_portal", deployment="dpl_4Hc9nWbK")  # manual rollback
     project = (
-        ana.post("/start/places/", provider_form)
+        ana.post("/start/resources/", provider_form)
         .content.decode()
         .partition('name="place" value="')[2]
         .partition('"')[0]

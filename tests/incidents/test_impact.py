@@ -63,12 +63,12 @@ def test_components_can_be_set_on_declaration_and_later(environment, components,
 def test_custom_severity_definition_is_displayed(environment, amy, ian, browser_for) -> None:
     browser = browser_for(amy)
     form_data = {"P1_name": "High", "P1_meaning": "A main function is broken.", "P1_respond_minutes": "15"}
-    assert browser.post("/incidents/terms/severities/", form_data).status_code == 302
+    assert browser.post("/incidents/settings/severities/", form_data).status_code == 302
     assert (
         "P1 – High, respond within 15 min: A main function is broken."
         in browser_for(ian).get("/incidents/new/").content.decode()
     )
-    assert "A main function is broken." in browser.get("/incidents/terms/").content.decode()
+    assert "A main function is broken." in browser.get("/incidents/settings/").content.decode()
 
 
 def test_incident_page_shows_incidents_in_dependencies(environment, ian, browser_for) -> None:

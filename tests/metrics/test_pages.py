@@ -15,7 +15,7 @@ from tests.accounts.factories import PersonFactory
 
 
 def test_empty_page_explains_metrics(browser_for, ian, environment):
-    text = browser_for(ian).get("/figures/").content.decode()
+    text = browser_for(ian).get("/incident-metrics/").content.decode()
     assert "No data yet" in text
     assert "Time from the start of the incident until it was declared" in text
 
@@ -25,19 +25,21 @@ def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, his
     for noticed, decided in ((2, 4), (3, 6), (4, 9)):
         history.rollback(history.incident(now, noticed), decided)
     browser = browser_for(ian)
-    text = browser.get("/figures/").content.decode()
+    text = browser.get("/incident-metrics/").content.decode()
     # The default targets are 5 minutes to detect and 2 minutes to decide.
     assert "On target: time to detect" in text
     assert "Off target: time to decide" in text
     assert "The median of 6m misses the target." in text
-    cases_html = browser.get("/figures/decide/", {"missing": 1}).content.decode()
+    cases_html = browser.get("/incident-metrics/decide/", {"missing": 1}).content.decode()
     assert cases_html.count("RB-") == 3
     assert "Target: 2m" in cases_html
 
 
 def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, history):
     history.rollback(history.incident(timezone.now(), noticed=2.5), took=4)
-    rows = list(csv.DictReader(io.StringIO(browser_for(ian).get("/figures/", {"format": "csv"}).content.decode())))
+    rows = list(
+        csv.DictReader(io.StringIO(browser_for(ian).get("/incident-metrics/", {"format": "csv"}).content.decode()))
+    )
     assert {row["figure"]: row["value"] for row in rows if row["group"] == "whole period"} == {
         "Time to detect": "2.5",
         "Time to decide": "1",
@@ -48,16 +50,16 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
         "Rollbacks with data loss": "0",
         "Affected users": "",
     }
-    body = api_client_for(ian).get("/figures", by="severity").json()
+    body = api_client_for(ian).get("/metrics", by="severity").json()
     assert [row["value"] for row in body["figures"]] == [2.5, 1, 4, 12, 100, None, 0, None]
     assert [row["group"] for row in body["groups"]] == ["P1"]
-    assert api_client_for(ian).get("/figures/notice/cases").json()["items"][0]["minutes"] == 2.5
-    assert api_client_for(ian).get("/figures", since="2026-02-01", until="2026-01-01").status_code == 422
-    assert api_client_for(ian).get("/figures/nothing/cases").status_code == 404
+    assert api_client_for(ian).get("/metrics/notice/samples").json()["items"][0]["minutes"] == 2.5
+    assert api_client_for(ian).get("/metrics", since="2026-02-01", until="2026-01-01").status_code == 422
+    assert api_client_for(ian).get("/metrics/nothing/samples").status_code == 404
 
 
 def test_stakeholder_cannot_view_metrics(browser_for, stella, environment):
-    for path in ("/figures/", "/figures/notice/", "/figures/targets/"):
+    for path in ("/incident-metrics/", "/incident-metrics/notice/", "/incident-metrics/targets/"):
         assert browser_for(stella).get(path).status_code == 403
 
 
@@ -68,7 +70,7 @@ def test_setting_targets_requires_publish_permission(browser_for, ian, environme
         set_targets(organisation, by=ian, targets={"notice": 3})
     with pytest.raises(InvalidInputError):
         set_targets(organisation, by=rae, targets={"success": 101})
-    browser_for(rae).post("/figures/targets/", {"notice": "3", "success": ""})
+    browser_for(rae).post("/incident-metrics/targets/", {"notice": "3", "success": ""})
     targets = get_effective_targets(organisation)
     assert (targets["notice"].value, targets["notice"].source, targets["success"].source) == (3, "yours", "usual")
     assert Event.objects.get(kind="targets.changed").text == f"{rae.name} updated the metric targets: time to detect 3m"

@@ -75,7 +75,7 @@ def test_new_field_is_inserted_in_canonical_order() -> None:
         "when_to_use",
         "steps",
         "messages",
-        "records",
+        "documentation_tasks",
     ]
     assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3  # one added line per field, none removed
 

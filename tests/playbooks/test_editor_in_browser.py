@@ -94,15 +94,15 @@ def test_unsent_edits_can_be_restored_from_browser_storage(
 ) -> None:
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae)
-    page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
-    page.route("**/draft/parts/about/", lambda route: route.abort())  # stays offline, even on close
+    page.goto(f"{PLAYBOOK_URL}/draft/sections/about/")
+    page.route("**/draft/sections/about/", lambda route: route.abort())  # stays offline, even on close
     with page.expect_event("requestfailed"):
         page.get_by_role("textbox", name="Owner").fill("Rae")
     storage_state = page.context.storage_state()
     page.context.close()
     # The server never received the edit, so only browser storage can restore it.
     reopened_page = sign_in(browser, base_url, rae, storage_state=storage_state)
-    reopened_page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
+    reopened_page.goto(f"{PLAYBOOK_URL}/draft/sections/about/")
     expect(reopened_page.get_by_role("textbox", name="Owner")).to_have_value("")
     reopened_page.get_by_role("button", name="Restore changes").click()
     expect(reopened_page.get_by_role("textbox", name="Owner")).to_have_value("Rae")

@@ -160,7 +160,7 @@ def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     assert "check timeout increased" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
     assert client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/"
     assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
-    client.post(f"{PLAYBOOK_URL}/revisions/3/disposal/")
+    client.post(f"{PLAYBOOK_URL}/revisions/3/discard/")
     assert Revision.objects.count() == 2
 
 

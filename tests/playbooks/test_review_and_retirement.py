@@ -125,5 +125,5 @@ def test_api_retires_reinstates_and_confirms(published_playbook: Playbook, rae: 
     body = client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").json()
     assert (body["retired_because"], body["stale"]) == ("Old", [])
     assert client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").status_code == 409
-    assert client.post(f"{url}/return").json()["retired_at"] is None
+    assert client.post(f"{url}/reinstatement").json()["retired_at"] is None
     assert client.post(f"{url}/confirmation").status_code == 201

@@ -22,7 +22,7 @@ from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 from tests.playbooks.factories import RevisionFactory
 
-SECTIONS_URL = "/playbooks/portal-release-rollback/draft/parts"
+SECTIONS_URL = "/playbooks/portal-release-rollback/draft/sections"
 GUIDE = read_doc("write-a-playbook.md")
 EXAMPLES = [
     MINIMAL_PLAYBOOK,

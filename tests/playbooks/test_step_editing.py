@@ -39,7 +39,7 @@ def get_steps_digest(playbook: Playbook) -> str:
 
 def test_move_button_reorders_step_and_keeps_focus(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    response = client.post(f"{STEPS_URL}/1/place/", {"to": "down", "seen": get_steps_digest(playbook)})
+    response = client.post(f"{STEPS_URL}/1/move/", {"to": "down", "seen": get_steps_digest(playbook)})
     assert response.headers["Location"] == f"{STEPS_URL}/2/?pressed=down"
     assert get_step_names(playbook)[:2] == [STEP_NAMES[1], STEP_NAMES[0]]
     assert 'aria-label="Move step 2 down" autofocus' in compact_html(client.get(response.headers["Location"]))
@@ -62,10 +62,10 @@ def test_removed_step_can_be_restored(playbook: Playbook, rae: Any) -> None:
     html = client.post(f"{STEPS_URL}/3/removal/", {"seen": get_steps_digest(playbook)}, follow=True).content.decode()
     assert f"“{STEP_NAMES[2]}” was removed." in html
     assert STEP_NAMES[2] not in get_step_names(playbook)
-    client.post(f"{STEPS_URL}/return/")
+    client.post(f"{STEPS_URL}/restore/")
     assert get_draft_text(playbook) == MINIMAL_PLAYBOOK
     # With nothing left to restore, a second attempt just redirects.
-    assert client.post(f"{STEPS_URL}/return/").status_code == 302
+    assert client.post(f"{STEPS_URL}/restore/").status_code == 302
 
 
 def test_duplicated_step_gets_unique_name(playbook: Playbook, rae: Any) -> None:

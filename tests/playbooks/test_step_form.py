@@ -8,6 +8,7 @@ from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import CheckStep
 from apps.playbooks.editor import step_actions
 from apps.playbooks.editor.edit_text import update_step
+from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
 from apps.playbooks.shipped import load_built_in
@@ -17,7 +18,7 @@ from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.test_section_forms import build_post_data
 from tests.providers.foreign import register
 
-TEXTS = [MINIMAL_PLAYBOOK, FULL_PLAYBOOK, *(playbook.text for playbook in load_built_in())]
+TEXTS = [MINIMAL_PLAYBOOK, standardise_text(FULL_PLAYBOOK), *(playbook.text for playbook in load_built_in())]
 PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 
 

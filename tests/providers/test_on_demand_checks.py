@@ -49,7 +49,7 @@ def connection(vendor: FakeVendor, team: Organisation) -> Connection:
 def post_check(team: Organisation, connection: Connection, body: Any, role: str = "incident-commander") -> Any:
     """Run a check through the API as a user with this role."""
     client = api_client_for(PersonFactory(organisation=team, roles=[role]))
-    return client.post(f"/api/v1/connections/{connection.pk}/examinations", body, content_type="application/json")
+    return client.post(f"/api/v1/connections/{connection.pk}/check-runs", body, content_type="application/json")
 
 
 def test_api_returns_check_result_and_records_audit_event(team: Organisation, connection: Connection) -> None:

@@ -47,7 +47,7 @@ def test_old_key_can_be_removed_after_reencryption(settings: Any, capsys: pytest
 
     for count in (3, 0):  # idempotent
         with pytest.raises(SystemExit) as exc_info:
-            call_command("reseal")
+            call_command("reencrypt")
         assert exc_info.value.code == 0
         assert f"Re-encrypted {count} credentials; 3 now use the newest key" in capsys.readouterr().out
     assert "can be removed" in list_key_findings()[0][1]
@@ -79,7 +79,7 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
     connection, _ = create_encrypted_secrets(OLD, settings)
     settings.ENCRYPTION_KEYS = [NEW]
     with pytest.raises(SystemExit) as exc_info:
-        call_command("reseal")
+        call_command("reencrypt")
     assert exc_info.value.code == 1
     assert f"Could not decrypt connection “{connection.name}”" in capsys.readouterr().err
     assert Connection.objects.get(pk=connection.pk).encrypted_credentials == connection.encrypted_credentials

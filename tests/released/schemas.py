@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any, Literal
 
 Schema = dict[str, Any]
-ANNOTATIONS = {"title", "description", "default", "examples", "example", "$schema", "$defs", "$id"}
+ANNOTATIONS = {"title", "description", "default", "deprecated", "examples", "example", "$schema", "$defs", "$id"}
 PREFIX_PATTERN = re.compile(r"\^\(([a-z_|]+)\)(.*)")
 UPPER_BOUNDS = ("maxLength", "maximum", "exclusiveMaximum", "maxItems", "maxProperties")
 LOWER_BOUNDS = ("minLength", "minimum", "exclusiveMinimum", "minItems", "minProperties")
@@ -57,6 +57,8 @@ class SchemaComparison:
                     yield f"{path} has {keyword} {new[keyword]}, was {old.get(keyword, 'none')}"
         for keyword in sorted(set(new) - ANNOTATIONS - STRUCTURAL - {*UPPER_BOUNDS, *LOWER_BOUNDS}):
             if keyword == "pattern" and _only_adds_prefixes(str(old.get(keyword)), new[keyword]):
+                continue
+            if _cannot_affect_old_input(keyword, old, new):
                 continue
             # Whether a changed pattern, format or `not` is narrower cannot be decided here, so any change is reported.
             if new[keyword] != old.get(keyword):
@@ -116,6 +118,16 @@ def _variants(schema: Schema, document: Schema) -> list[Schema]:
     if isinstance(schema.get("type"), list):
         return [{**schema, "type": json_type} for json_type in schema["type"]]
     return [schema]
+
+
+def _cannot_affect_old_input(keyword: str, old: Schema, new: Schema) -> bool:
+    """Return True for the constraints of a renamed field, which apply only to input that `old` rejected."""
+    if keyword == "dependentSchemas" and old.get("additionalProperties") is False:
+        added_names = set(new["properties"]) - set(old["properties"])
+        return all(rule in [{"not": {"required": [name]}} for name in added_names] for rule in new[keyword].values())
+    if keyword in ("if", "then"):
+        return new.get("if") in [{"not": {"required": [name]}} for name in old.get("required", [])]
+    return False
 
 
 def _is_subtype(json_type: str | None, supertype: str) -> bool:

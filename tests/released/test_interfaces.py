@@ -12,6 +12,7 @@ import pytest
 from apps.playbooks.file_format import parser
 from apps.playbooks.file_format.schema import json_schema
 from rollback_portal.api import api
+from rollback_portal.environment import DEPRECATED_NAMES
 from tests.released import snapshot
 from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import Release
@@ -120,7 +121,7 @@ def test_command_changes_are_detected(new_arguments: dict[str, Any], expected: l
 
 def test_settings_are_still_documented(release: Release) -> None:
     # tests/house checks that the product reads every documented variable.
-    removed = set(release.load("settings.json")) - set(snapshot.describe_settings())
+    removed = set(release.load("settings.json")) - {*snapshot.describe_settings(), *DEPRECATED_NAMES.values()}
     assert list_unaccepted(f"{name} was removed" for name in sorted(removed)) == []
 
 

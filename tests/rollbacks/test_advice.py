@@ -186,4 +186,4 @@ def test_matrix_page_lists_all_rules_and_flags_conflicts(incident, rae):
     assert "Some rows conflict." in page
     assert "Request errors, affecting more than 10% of users" in page
     author = PersonFactory(organisation=incident.organisation, roles=["reliability-partner"])
-    assert "/playbooks/back/draft/parts/use/" in browser_for(author).get("/matrix/").content.decode()
+    assert "/playbooks/back/draft/sections/use/" in browser_for(author).get("/matrix/").content.decode()

@@ -37,11 +37,11 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     assert result.actual_duration == finished_run.finished_at - finished_run.approved_at
     # The API and the page show the same dry run.
     response = make_api_client(author).get(
-        f"/api/v1/playbooks/{draft.playbook.slug}/revisions/{draft.number}/trial?incident={scenario.incident.pk}"
+        f"/api/v1/playbooks/{draft.playbook.slug}/revisions/{draft.number}/dry-run?incident={scenario.incident.pk}"
     )
     assert response.json()["who_must_agree"] == "Founder must approve"
     page = compact_html(
-        sign_in(author).get(f"/rollbacks/trials/{draft.playbook.slug}/?incident={scenario.incident.pk}")
+        sign_in(author).get(f"/rollbacks/dry-runs/{draft.playbook.slug}/?incident={scenario.incident.pk}")
     )
     assert "Plan preview" in page
     assert f"{finished_run.reference}</dt><dd> Took " in page

@@ -175,7 +175,7 @@ def test_freeze_and_unfreeze_need_only_database_and_two_people(
     assert FreezeSwitch.objects.get(environment=other_environment).frozen is ("--service" not in scope_args)
     loop.advance(rollback.pk)
     assert rollback.attempts.count() == 0
-    output = run_command("unfreeze", *arguments, "--second", second_operator.email, isolated=isolated)
+    output = run_command("unfreeze", *arguments, "--approver", second_operator.email, isolated=isolated)
     assert f"Resumes immediately: {rollback.reference}" in output
     assert not FreezeSwitch.objects.filter(frozen=True).exists()
     assert scenario.run(rollback).state == "succeeded"

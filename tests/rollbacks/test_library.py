@@ -248,7 +248,7 @@ def staging(world: Simulators, db: None, fast_engine: None) -> Environment:
 def start_chaos_drill(staging: Environment, leader: Person) -> Drill:
     """Start the demo's drill through the API."""
     body = {"playbook": "pulse-chaos-drill", "environment": str(staging.pk)}
-    response = api_client_for(leader).post("/api/v1/drills/practice", body, content_type="application/json")
+    response = api_client_for(leader).post("/api/v1/drills/start", body, content_type="application/json")
     assert response.status_code == 201, response.content
     return Drill.objects.get(pk=response.json()["id"])
 

@@ -221,11 +221,11 @@ def test_api_exposes_step_readings_and_choices(
         "cancellation": "",
     }
     # The reading changes once production serves the target.
-    response = client.post(f"{path}/readings", {}, content_type="application/json")
+    response = client.post(f"{path}/state-checks", {}, content_type="application/json")
     assert response.status_code == 201
     assert response.json()["items"][0]["means"] == "mismatch"
     deploy_externally(scenario, "v2.30.4")
-    response = client.post(f"{path}/readings", {}, content_type="application/json")
+    response = client.post(f"{path}/state-checks", {}, content_type="application/json")
     assert response.json()["items"][0]["means"] == "as expected"
     # An unknown step, a stakeholder, and an approver who is not an operator.
     assert client.get(f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/9").status_code == 404
@@ -237,7 +237,7 @@ def test_api_exposes_step_readings_and_choices(
 def test_readings_fragment_refreshes_and_shows_time(scenario: Scenario, stuck_rollback: Rollback) -> None:
     browser = sign_in(scenario.rae)
     deploy_externally(scenario, "v2.31.0")
-    page = browser.get(f"/rollbacks/{stuck_rollback.pk}/steps/1/readings/").content.decode()
+    page = browser.get(f"/rollbacks/{stuck_rollback.pk}/steps/1/state-checks/").content.decode()
     assert "Last checked at" in page
     assert "Check now" in page
     assert "<html" not in page

@@ -134,7 +134,7 @@ def test_actions_fragment_matches_page_with_a_third_of_the_queries(
 ) -> None:
     browser = sign_in(scenario.rae)
     with django_assert_max_num_queries(MAX_QUERIES // 3):
-        fragment_response = browser.get(rollback_url(stuck_rollback, "deeds/"))
+        fragment_response = browser.get(rollback_url(stuck_rollback, "actions/"))
     # Strip the CSRF tokens, which differ between responses.
     page, fragments = (
         re.sub(r'value="\w{64}"', "", compact_html(response))
@@ -317,7 +317,7 @@ def _get_older_deployment_id(scenario: Scenario) -> str:
 
 
 def test_probe_results_are_polled_while_incident_is_open(scenario: Scenario, pending_rollback: Rollback) -> None:
-    browser, poll_url = sign_in(scenario.ava), rollback_url(pending_rollback, "seen/?state=awaiting_approval")
+    browser, poll_url = sign_in(scenario.ava), rollback_url(pending_rollback, "health/?state=awaiting_approval")
     assert poll_url in compact_html(browser.get(rollback_url(pending_rollback)))
     ProbeRound.objects.create(
         organisation=scenario.organisation,
@@ -327,7 +327,7 @@ def test_probe_results_are_polled_while_incident_is_open(scenario: Scenario, pen
         failures=3,
     )
     assert re.search(r">\s*25%\s*<", compact_html(browser.get(poll_url)))  # 3 of 12 requests failed
-    assert browser.get(rollback_url(pending_rollback, "seen/?state=running")).status_code == 204, (
+    assert browser.get(rollback_url(pending_rollback, "health/?state=running")).status_code == 204, (
         "a poll for a different run state returns no content"
     )
     with triggers_disabled("incidents_incident"):

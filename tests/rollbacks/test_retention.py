@@ -100,7 +100,7 @@ def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -
 
 @pytest.mark.parametrize(
     ("setting", "expected_error"),
-    [("webhooks=3", "Valid names: sessions, counted-tries"), ("deliveries=1", "the minimum is 7")],
+    [("webhooks=3", "Valid names: sessions, rate-limit-counters"), ("deliveries=1", "the minimum is 7")],
 )
 def test_invalid_retention_setting_is_rejected(settings: Any, setting: str, expected_error: str) -> None:
     settings.KEEP_DAYS = [setting]

@@ -72,6 +72,7 @@ def list_operations() -> list[Any]:
         operation
         for operation in api_operations
         if operation.definition.raw.get("operationId") not in STREAMING_OPERATIONS
+        and not operation.definition.raw.get("deprecated")
     ]
     return random.Random(1).sample(api_operations, len(api_operations))
 

@@ -237,7 +237,7 @@ def _fetch_pages(scenario: Scenario, run: Rollback) -> Iterator[tuple[str, str]]
         f"/rollbacks/{run.pk}",
     )
     connections = [f"/connections/{connection.pk}/" for connection in Connection.objects.all()]
-    run_pages = [f"{run_path}/{suffix}" for suffix in ("", "plan/", "progress/", "deeds/", "changes/", "steps/1/")]
+    run_pages = [f"{run_path}/{suffix}" for suffix in ("", "plan/", "progress/", "actions/", "changes/", "steps/1/")]
     pages = [*run_pages, "/rollbacks/log/", f"/incidents/{run.incident_id}/", "/connections/", *connections]
     operations = [
         "/rollbacks",

@@ -23,13 +23,14 @@ from rollback_portal.celery import app
 from tests.accounts.conftest import ada, make_api_client, mallory, sign_in, team
 from tests.conventions.sources import ROOT, format_locations, get_callee, list_nodes, parse_modules, read_document
 from tests.incidents.factories import create_production_environment
+from tests.openapi import omit_deprecated
 from tests.providers.test_hooks import BODY, create_connection, send_webhook
 from tests.security import broken_urls
 from tests.security.rows import COVERED_THREATS, UNCOVERED_THREATS
 
 __all__ = ["ada", "mallory", "team"]
 ALL_ROWS = {*range(1, 43), *range(54, 67)}
-SCHEMA = api.get_openapi_schema()
+SCHEMA = omit_deprecated(api.get_openapi_schema())
 PROTECTED_FIELDS = (
     "organisation_id", "state", "requester_id", "approver_id", "required_approvals", "is_staff", "is_superuser",
     "fence", "id", "created_at", "secret_hash",

@@ -1,4 +1,4 @@
-"""`audit export` and bin/verify-record: a third party can verify the audit log with Python and two files."""
+"""`audit export` and bin/verify-audit-log: a third party can verify the audit log with Python and two files."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 
-SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-record"
+SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-audit-log"
 ISOLATED_COMMAND = (sys.executable, "-I", "-S", str(SCRIPT))
 
 

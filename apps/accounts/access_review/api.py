@@ -70,8 +70,8 @@ def list_access_confirmations(request: Request, listing: Query[rest_api.Listing]
     )
 
 
-@router.put("/second-factor", response=dict, summary="Set the 2FA requirement for administrators and approvers")
-def set_second_factor(request: Request, body: Demand) -> dict[str, Any]:
+@router.put("/two-factor-policy", response=dict, summary="Set the 2FA requirement for administrators and approvers")
+def set_two_factor_policy(request: Request, body: Demand) -> dict[str, Any]:
     """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     organisation = mfa_policy.set_required(request.organisation, body.demanded, by=rest_api.require_person(request))

@@ -64,9 +64,9 @@ def set_rotation(request: Request, duty: str, body: NewRotation) -> dict[str, An
     return _paginate_rotations(request)
 
 
-@router.post("/on-call/{duty}/covers", response={201: dict}, summary="Create an on-call override")
+@router.post("/on-call/{duty}/overrides", response={201: dict}, summary="Create an on-call override")
 @rest_api.idempotent
-def create_cover(request: Request, duty: str, body: NewCover) -> Status:
+def create_override(request: Request, duty: str, body: NewCover) -> Status:
     """Allowed for administrators and members of the on-call schedule."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     rotation = rest_api.get_or_404(Rotation, request, duty=duty)
@@ -78,8 +78,8 @@ def create_cover(request: Request, duty: str, body: NewCover) -> Status:
     return Status(201, _serialize_override(override))
 
 
-@router.delete("/covers/{id}", response={204: None}, summary="End an on-call override")
-def delete_cover(request: Request, id: str) -> Status:
+@router.delete("/on-call-overrides/{id}", response={204: None}, summary="End an on-call override")
+def delete_override(request: Request, id: str) -> Status:
     """Takes effect immediately."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     override = rest_api.get_or_404(OnCallOverride.objects.select_related("rotation", "person"), request, pk=id)

@@ -57,12 +57,12 @@ def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
 
 
 @router.post(
-    "/business-days/list",
+    "/business-days/import",
     response=dict,
     openapi_extra=import_api.OPENAPI_REQUEST_BODY,
     summary="Import holidays",
 )
-def bring_holidays(request: Request, query: Query[import_api.BringingDays]) -> dict[str, Any]:
+def import_holidays(request: Request, query: Query[import_api.BringingDays]) -> dict[str, Any]:
     """Accepts `text/calendar`, or a table with the columns day, until, name and worked. Existing days are kept."""
     return import_api.handle_import(request, HOLIDAY_IMPORTER, query)
 

@@ -96,8 +96,8 @@ class BringingPeople(import_api.Bringing):
     invite: bool = Field(False, description="Send an invitation email to each imported user.")
 
 
-@router.post("/people/list", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Import users")
-def bring_people(request: Request, query: Query[BringingPeople]) -> dict[str, Any]:
+@router.post("/people/import", response=dict, openapi_extra=import_api.OPENAPI_REQUEST_BODY, summary="Import users")
+def import_people(request: Request, query: Query[BringingPeople]) -> dict[str, Any]:
     """Columns: email, name, roles and phone, in any order. Invitation emails are sent only with `invite`."""
     return import_api.handle_import(request, PEOPLE_IMPORTER, query)
 
@@ -134,10 +134,10 @@ def create_erasure(request: Request, id: str) -> Status:
 
 
 @router.post(
-    "/people/{id}/distinctions", response={201: ChangedPerson}, summary="Mark two accounts as different people"
+    "/people/{id}/mark-distinct", response={201: ChangedPerson}, summary="Mark two accounts as different people"
 )
 @rest_api.idempotent
-def create_distinction(request: Request, id: str, body: Distinction) -> Status:
+def mark_person_distinct(request: Request, id: str, body: Distinction) -> Status:
     """Accounts with the same mailbox or name cannot approve for each other until they are marked as distinct.
 
     Another user must approve this change; see `waits_for`.

@@ -22,7 +22,7 @@ from apps.timeline.audit_log import System, record_event
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 MATCH_LABELS = {"mailbox": "the same mailbox", "name": "the same name"}
-COMMAND_HINT_MESSAGE = f"A server operator can do this by running {settings.CALLED('portal person apart')}."
+COMMAND_HINT_MESSAGE = f"A server operator can do this by running {settings.CALLED('portal person mark-distinct')}."
 DuplicatePairs = Mapping[tuple[UUID, UUID], str]  # (person ID, other ID) in both orders: what matches
 
 

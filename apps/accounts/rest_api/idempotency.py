@@ -16,6 +16,7 @@ from typing import Any
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, RawPostDataException
 from django.utils import timezone
+from django.utils.encoding import escape_uri_path
 from ninja.responses import NinjaJSONEncoder, Status
 
 from apps.accounts.models import IdempotentResponse, Token
@@ -121,7 +122,9 @@ def _get_key(request: HttpRequest) -> str | None:
 
 
 def _hash_request(request: HttpRequest) -> str:
-    request_line = f"{request.method} {request.get_full_path()}\n".encode()
+    _, separator, query = request.get_full_path().partition("?")
+    path = escape_uri_path(getattr(request, "released_path", request.path))  # the same for a path and its old name
+    request_line = f"{request.method} {path}{separator}{query}\n".encode()
     try:
         return hashlib.sha256(request_line + request.body).hexdigest()
     except RawPostDataException:

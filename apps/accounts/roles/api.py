@@ -151,8 +151,8 @@ def set_grant(request: Request, slug: str, body: PlaceRights) -> dict[str, Any]:
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 
-@router.put("/roles/{slug}/substitutes", response=ChangedRole, summary="Set a role's backup approvers")
-def set_substitutes(request: Request, slug: str, body: Substitutes) -> dict[str, Any]:
+@router.put("/roles/{slug}/backup-approvers", response=ChangedRole, summary="Set a role's backup approvers")
+def set_backup_approvers(request: Request, slug: str, body: Substitutes) -> dict[str, Any]:
     """Replaces the whole ordered list. An empty list removes all backup approvers."""
     role = _get_role_for_update(request, slug)
     people = [

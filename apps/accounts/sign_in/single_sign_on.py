@@ -244,7 +244,7 @@ def _find_user_by_email(claims: dict[str, Any]) -> User:
     if not (get_config().trusts_emails or oidc_claims.is_email_verified(claims)):
         raise SignInRejectedError(
             f"The identity provider has not verified {email}. Verify the address there and sign in again. If "
-            "the provider never reports verification, the portal operator can set OIDC_TRUST_ADDRESSES."
+            "the provider never reports verification, the portal operator can set OIDC_TRUST_EMAILS."
         )
     user = User.objects.select_for_update().filter(email=email).first()
     if user is None:

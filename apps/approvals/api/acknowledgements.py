@@ -19,16 +19,16 @@ class Debts(rest_api.Listing):
     """Pagination of pending acknowledgements."""
 
 
-@router.get("/debts", response=dict, summary="List your pending acknowledgements")
-def list_debts(request: HttpRequest, listing: Query[Debts]) -> dict[str, Any]:
+@router.get("/pending-acknowledgements", response=dict, summary="List your pending acknowledgements")
+def list_pending_acknowledgements(request: HttpRequest, listing: Query[Debts]) -> dict[str, Any]:
     """Lists actions taken without your approval that you have not yet acknowledged, most urgent first."""
     pending_acknowledgements = list(acknowledgements.get_pending_for_person(rest_api.require_person(request)))
     return rest_api.paginate_list(request, pending_acknowledgements, render=as_json)
 
 
-@router.post("/debts/{id}/acknowledgement", response={201: dict}, summary="Acknowledge an action")
+@router.post("/pending-acknowledgements/{id}/acknowledgement", response={201: dict}, summary="Acknowledge an action")
 @rest_api.idempotent
-def create_acknowledgement(request: HttpRequest, id: str) -> Status:
+def acknowledge_action(request: HttpRequest, id: str) -> Status:
     """You can only acknowledge on your own behalf. Repeating the request has no effect."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)

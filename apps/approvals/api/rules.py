@@ -178,8 +178,8 @@ def create_rule_retirement(request: Request, id: str) -> Status:
     return Status(201, {**_RuleSerializer(request).as_json(rule), "waits_for": pending_changes_as_json(rule)})
 
 
-@router.get("/authority", response=dict, summary="Preview eligible approvers and their contact details")
-def get_authority(request: Request, query: Query[Asked]) -> dict[str, Any]:
+@router.get("/eligible-approvers", response=dict, summary="Preview eligible approvers and their contact details")
+def get_eligible_approvers(request: Request, query: Query[Asked]) -> dict[str, Any]:
     """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     environment = _resolve_environment(request, query.service or "", query.environment or "")

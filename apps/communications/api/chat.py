@@ -62,15 +62,15 @@ class NewLoudness(rest_api.Body):
     )
 
 
-@router.get("/loudness", response=dict, summary="Get @channel mention settings")
-def get_loudness(request: Request) -> dict[str, Any]:
+@router.get("/mention-policy", response=dict, summary="Get @channel mention settings")
+def get_mention_policy(request: Request) -> dict[str, Any]:
     """Channel mentions are off for all severities by default."""
     may(request.actor, ADMINISTER).raise_if_denied()
     return serialize_mention_policy(outbox.get_mention_policy(request.organisation.pk))
 
 
-@router.put("/loudness", response=dict, summary="Update @channel mention settings")
-def put_loudness(request: Request, body: NewLoudness) -> dict[str, Any]:
+@router.put("/mention-policy", response=dict, summary="Update @channel mention settings")
+def set_mention_policy(request: Request, body: NewLoudness) -> dict[str, Any]:
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
     severities = body.model_dump()
@@ -105,8 +105,8 @@ class NewCounterpart(rest_api.Body):
     reference: str = Field(max_length=500, description="Number, ID or URL of the external incident")
 
 
-@router.get("/incidents/{id}/counterparts", response=dict, summary="List linked incidents")
-def list_counterparts(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/incidents/{id}/linked-incidents", response=dict, summary="List linked incidents")
+def list_linked_incidents(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """One entry per paging connection. `reference` is null if no incident has been linked."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
@@ -117,8 +117,8 @@ def list_counterparts(request: Request, id: str, listing: Query[rest_api.Listing
     )
 
 
-@router.put("/incidents/{id}/counterparts", response=dict, summary="Link an external incident")
-def put_counterpart(request: Request, id: str, body: NewCounterpart) -> dict[str, Any]:
+@router.put("/incidents/{id}/linked-incidents", response=dict, summary="Link an external incident")
+def set_linked_incident(request: Request, id: str, body: NewCounterpart) -> dict[str, Any]:
     """Updates that were waiting for this link are sent immediately."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = rest_api.get_or_404(Incident, request, pk=id)

@@ -41,8 +41,8 @@ class NewRoute(rest_api.Body):
     )
 
 
-@router.get("/routes", response=dict, summary="List notification rules")
-def list_routes(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/notification-rules", response=dict, summary="List notification rules")
+def list_notification_rules(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Active rules, oldest first."""
     may(request.actor, ADMINISTER).raise_if_denied()
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.actor).select_related(
@@ -51,9 +51,9 @@ def list_routes(request: Request, listing: Query[rest_api.Listing]) -> dict[str,
     return rest_api.paginate(request, active_routes, order="id", render=as_json)
 
 
-@router.post("/routes", response={201: dict}, summary="Create a notification rule")
+@router.post("/notification-rules", response={201: dict}, summary="Create a notification rule")
 @rest_api.idempotent
-def create_route(request: Request, body: NewRoute) -> Status:
+def create_notification_rule(request: Request, body: NewRoute) -> Status:
     """Takes effect from the next update."""
     rest_api.require_scope(request, rest_api.ADMIN)
     fields = body.model_dump(exclude={"connection", "service", "client"})
@@ -73,8 +73,8 @@ def list_channels(request: Request, listing: Query[rest_api.Listing]) -> dict[st
     return rest_api.paginate_list(request, get_channel_inventory(request.actor), render=vars)
 
 
-@router.delete("/routes/{id}", response={204: None}, summary="Delete a notification rule")
-def delete_route(request: Request, id: str) -> Status:
+@router.delete("/notification-rules/{id}", response={204: None}, summary="Delete a notification rule")
+def delete_notification_rule(request: Request, id: str) -> Status:
     """Messages that are already queued are still delivered."""
     rest_api.require_scope(request, rest_api.ADMIN)
     routes.retire_route(rest_api.get_or_404(Route, request, pk=id), by=request.actor)

@@ -67,9 +67,9 @@ def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) ->
     return rest_api.paginate(request, updates, order="id", render=as_json)
 
 
-@router.post("/incidents/{id}/following", response={201: dict}, summary="Subscribe to incident updates by email")
+@router.post("/incidents/{id}/subscription", response={201: dict}, summary="Subscribe to incident updates by email")
 @rest_api.idempotent
-def create_following(request: Request, id: str) -> Status:
+def create_incident_subscription(request: Request, id: str) -> Status:
     """Emails stakeholder updates to the token's owner. `url` is the unsubscribe page."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = rest_api.get_or_404(Incident, request, pk=id)
@@ -79,8 +79,8 @@ def create_following(request: Request, id: str) -> Status:
     )
 
 
-@router.get("/incidents/{id}/waiting-updates", response=dict, summary="List status updates pending approval")
-def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/incidents/{id}/pending-updates", response=dict, summary="List status updates pending approval")
+def list_pending_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first. Requires internal visibility. `approval` is the id of the approval request."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
@@ -89,9 +89,9 @@ def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) ->
     )
 
 
-@router.post("/waiting-updates/{id}/withdrawal", response={200: dict}, summary="Withdraw your pending status update")
+@router.post("/pending-updates/{id}/withdrawal", response={200: dict}, summary="Withdraw your pending status update")
 @rest_api.idempotent
-def create_withdrawal(request: Request, id: str) -> Status:
+def withdraw_pending_update(request: Request, id: str) -> Status:
     """Possible only while the approval request is undecided. Nothing is published."""
     rest_api.require_scope(request, rest_api.WRITE)
     pending_update = rest_api.get_or_404(PendingUpdate, request, pk=id)
@@ -130,9 +130,9 @@ def put_update(request: Request, id: str, body: Correction) -> Status:
     return _build_response(corrections.correct_update(update, by=request.actor, text=body.text), 200)
 
 
-@router.post("/incidents/{id}/public-silence", response={201: dict}, summary="Mark an incident as not public")
+@router.post("/incidents/{id}/status-page-exclusion", response={201: dict}, summary="Mark an incident as not public")
 @rest_api.idempotent
-def create_public_silence(request: Request, id: str, body: Silence) -> Status:
+def exclude_from_status_page(request: Request, id: str, body: Silence) -> Status:
     """Stops the reminders to post a public update. A public update can still be posted later."""
     rest_api.require_scope(request, rest_api.WRITE)
     decision = unannounced_incidents.mark_not_public(

@@ -242,12 +242,12 @@ class BringingDeployments(lists.BringingDays):
 
 
 @router.post(
-    "/deployments/list",
+    "/deployments/import",
     response=dict,
     openapi_extra=lists.OPENAPI_REQUEST_BODY,
     summary="Import deployments",
 )
-def bring_deployments(request: Request, query: Query[BringingDeployments]) -> dict[str, Any]:
+def import_deployments(request: Request, query: Query[BringingDeployments]) -> dict[str, Any]:
     """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
     _, environment = resolve_scope(request, query.service, query.environment)
     return lists.handle_import(
@@ -265,12 +265,12 @@ def get_deployment(request: Request, id: str) -> dict[str, Any]:
 
 
 @router.post(
-    "/deployments/{id}/verdict",
+    "/deployments/{id}/status",
     response={201: DeploymentAnswer},
     summary="Mark a deployment as known good or known bad",
 )
 @rest_api.idempotent
-def create_verdict(request: Request, id: str, body: Verdict) -> Status:
+def set_deployment_status(request: Request, id: str, body: Verdict) -> Status:
     """Marks the deployment as a valid or invalid rollback target, with a reason."""
     rest_api.require_scope(request, rest_api.WRITE)
     deployment = rest_api.get_or_404(Deployment, request, pk=id)

@@ -51,8 +51,8 @@ class Windows(rest_api.Listing):
     environment: str | None = Field(None, description="Requires `service`.")
 
 
-@router.put("/services/{slug}/environments/{name}/occupancy", response=dict, summary="Reserve an environment")
-def take_environment(request: Request, slug: str, name: str, body: NewOccupancy) -> dict[str, Any]:
+@router.put("/services/{slug}/environments/{name}/reservation", response=dict, summary="Reserve an environment")
+def reserve_environment(request: Request, slug: str, name: str, body: NewOccupancy) -> dict[str, Any]:
     """Returns 409 `in_use`, naming the holder, if it is already reserved. Production cannot be reserved."""
     rest_api.require_scope(request, rest_api.WRITE)
     actor = rest_api.require_person(request)
@@ -61,8 +61,8 @@ def take_environment(request: Request, slug: str, name: str, body: NewOccupancy)
     )
 
 
-@router.get("/occupancies", response=dict, summary="List active reservations")
-def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/reservations", response=dict, summary="List active reservations")
+def list_reservations(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Sorted by end time."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     environments = filter_by_visibility(
@@ -74,8 +74,8 @@ def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict
     return rest_api.paginate_list(request, active_reservations, render=_serialize_reservation)
 
 
-@router.delete("/occupancies/{id}", response={204: None}, summary="Release a reservation")
-def give_environment_back(request: Request, id: str) -> Status:
+@router.delete("/reservations/{id}", response={204: None}, summary="Release a reservation")
+def delete_reservation(request: Request, id: str) -> Status:
     """Only the holder or an administrator can release a reservation."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     reservations.release(rest_api.get_or_404(Reservation, request, pk=id), by=rest_api.require_person(request))
@@ -83,12 +83,12 @@ def give_environment_back(request: Request, id: str) -> Status:
 
 
 @router.post(
-    "/services/{slug}/environments/{name}/wishes",
+    "/services/{slug}/environments/{name}/reservation-requests",
     response={201: dict},
     summary="Request a reserved environment",
 )
 @rest_api.idempotent
-def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> Status:
+def create_reservation_request(request: Request, slug: str, name: str, body: Wish) -> Status:
     """The holder is notified by chat and email. Returns 409 `free` if the environment is not reserved."""
     rest_api.require_scope(request, rest_api.WRITE)
     actor = rest_api.require_person(request)

@@ -123,7 +123,7 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
     may_vote(approver, approval_request, now=database_now()).raise_if_denied()
     if len(list_open_slots(approval_request)) > 1:
         raise ApplicationError(
-            "This request needs more than one approval. Omit --second and have the approvers respond in the browser."
+            "This request needs more than one approval. Omit --approver and have the approvers respond in the browser."
         )
     operator = CommandLineOperator(requester=requester, approver=approver)
     approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")

@@ -57,9 +57,9 @@ def create_severity(request: Request, id: str, body: Judgement) -> dict[str, Any
     return _reload_and_serialize(request, lifecycle.change_severity(incident, by=request.actor, **fields))
 
 
-@router.post("/incidents/{id}/command", response=dict, summary="Assign the incident commander")
+@router.post("/incidents/{id}/commander", response=dict, summary="Assign the incident commander")
 @rest_api.idempotent
-def create_command(request: Request, id: str, body: Command | None = None) -> dict[str, Any]:
+def assign_commander(request: Request, id: str, body: Command | None = None) -> dict[str, Any]:
     """Also allowed after the incident is resolved."""
     incident = _get_incident_for_write(request, id)
     commander_id = body.commander if body else None

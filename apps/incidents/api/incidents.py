@@ -170,8 +170,8 @@ def create_privacy_judgement(request: Request, id: str, body: PrivacyJudgement) 
     return Status(201, _reload_and_serialize(request, incident))
 
 
-@router.get("/incidents/{id}/promises", response=dict, summary="List follow-ups")
-def list_promises(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+@router.get("/incidents/{id}/follow-ups", response=dict, summary="List follow-ups")
+def list_incident_follow_ups(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Open follow-ups first, then by due time. `kept_at` is null while a follow-up is open."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()

@@ -33,7 +33,7 @@ changes/RB-…/plan.json       the exact approved plan; its SHA-256 matches the 
                              personal data was later erased from it
 changes/RB-…/votes.json      all approval requests for the change, with their decisions
 changes/RB-…/log.txt         requests and responses, with secrets redacted
-record.jsonl                 audit log for the period; verify with: bin/verify-record record.jsonl --anchors …
+record.jsonl                 audit log for the period; verify with: bin/verify-audit-log record.jsonl --anchors …
 access-reviews.json          confirmed access reviews, with each user's access at the time
 SHA256SUMS                   checksums of the files above; verify with: sha256sum --check SHA256SUMS
 """

@@ -181,9 +181,9 @@ def create_retirement(request: Request, slug: str, body: Retirement) -> Any:
     )
 
 
-@router.post("/playbooks/{slug}/return", response={201: dict}, summary="Reinstate a retired playbook")
+@router.post("/playbooks/{slug}/reinstatement", response={201: dict}, summary="Reinstate a retired playbook")
 @rest_api.idempotent
-def create_return(request: Request, slug: str) -> Any:
+def reinstate_playbook(request: Request, slug: str) -> Any:
     """The playbook becomes available again with its last published revision."""
     rest_api.require_scope(request, rest_api.ADMIN)
     return Status(

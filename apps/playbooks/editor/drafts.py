@@ -15,6 +15,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.file_format.difference import Difference, diff_playbooks
+from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
@@ -76,7 +77,7 @@ def get_editor_content(playbook: Playbook) -> tuple[str, Revision | None]:
     draft = library.find_latest_draft(playbook)
     if draft is not None:
         return draft.content, draft
-    return (playbook.published.content if playbook.published else STARTER_PLAYBOOK), None
+    return (standardise_text(playbook.published.content) if playbook.published else STARTER_PLAYBOOK), None
 
 
 def get_version_fields(playbook: Playbook, draft: Revision | None) -> dict[str, int | None]:

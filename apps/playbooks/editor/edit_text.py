@@ -13,6 +13,7 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.error import YAMLError
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
+from apps.playbooks.file_format.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.writer import emit, is_plain_scalar
@@ -31,13 +32,21 @@ class LineRange:
 def set_fields(content: str, fields: Mapping[str, Any]) -> str:
     """Return `content` with the given top-level fields set. None or an empty value removes a field.
 
-    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full.
+    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full. `fields` may use
+    either spelling; a field that changes is written with the standard names.
     """
-    for name, value in fields.items():
-        document = reader.parse_yaml(content).to_python()
-        if document.get(name) != (value or None):
-            content = _set_field(content, document, name, value)
+    for name, value in to_stored_names(dict(fields)).items():
+        if read_document(content).get(name) not in (value, value or None):
+            content = standardise_text(content, only_field=name)
+            [(standard_name, standard_value)] = to_standard_names({name: value}).items()
+            document = reader.parse_yaml(content).to_python()
+            content = _set_field(content, document, name if name in document else standard_name, standard_value)
     return content
+
+
+def read_document(content: str) -> Any:
+    """Return a playbook's YAML as plain values under the stored field names, which the editor's forms use."""
+    return to_stored_names(reader.parse_yaml(content).to_python())
 
 
 def find_field_ranges(content: str) -> dict[str, LineRange] | None:
@@ -169,7 +178,7 @@ def update_step(content: str, position: int, fields: dict[str, Any]) -> str:
 
     Mappings are merged recursively. `content` must be a valid playbook.
     """
-    steps = reader.parse_yaml(content).to_python()["steps"]
+    steps = read_document(content)["steps"]
     steps[position - 1] = _deep_update(steps[position - 1], fields)
     return set_fields(content, {"steps": steps})
 

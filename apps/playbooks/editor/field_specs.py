@@ -9,7 +9,7 @@ from typing import Any
 from apps.playbooks.editor.labels import get_label_and_hint
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
-from apps.playbooks.file_format.schema import DURATION_SCHEMA, json_schema
+from apps.playbooks.file_format.schema import DURATION_SCHEMA, build_stored_schema
 
 ROLE_LIST_FIELDS = frozenset({"reviewers", "all_of", "any_of", "told_after", "roles"})
 
@@ -59,7 +59,7 @@ def get_step_specs() -> dict[str, FieldSpec]:
 @cache
 def get_playbook_specs() -> dict[str, FieldSpec]:
     """Return the spec of each top-level playbook field, by name."""
-    return {name: build_spec(name, schema) for name, schema in json_schema()["properties"].items()}
+    return {name: build_spec(name, schema) for name, schema in build_stored_schema()["properties"].items()}
 
 
 def build_spec(path: str, schema: dict[str, Any]) -> FieldSpec:

@@ -15,7 +15,7 @@ from apps.timeline.exceptions import InvalidInputError
 BUILT_IN_STEPS: dict[str, tuple[str, dict[str, Any]]] = {
     "human": (
         "Manual step",
-        {"name": "Manual step", "human": "Describe what to do and the expected result."},
+        {"name": "Manual step", "manual": "Describe what to do and the expected result."},
     ),
     "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (

@@ -16,6 +16,7 @@ from django.http import QueryDict
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
+from apps.playbooks.file_format.field_names import to_stored_path
 from apps.playbooks.yaml_text.problems import Problem
 
 APPROVAL_MODES = {
@@ -93,7 +94,7 @@ class DynamicForm(forms.Form):
         """Attach each problem to the nearest form field, or to the form as a non-field error."""
         field_by_path = dict(_map_paths_to_fields(self.layout))
         for problem in problems:
-            path = problem.path
+            path = to_stored_path(problem.path)
             while path and path not in field_by_path:
                 # Strip the last path segment: `.name`, `[index]` or the top-level field.
                 path = re.sub(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$", "", path)

@@ -12,10 +12,9 @@ from apps.approvals.permissions import get_role_names
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import FIELD_ALIASES, get_plain_fields
-from apps.playbooks.editor.edit_text import set_fields
+from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import FieldSpec, get_playbook_specs, preserve_notation
 from apps.playbooks.editor.form_fields import AvailableChoices
-from apps.playbooks.yaml_text import reader
 
 PLAIN_FIELDS_MARKER = "…"  # position of the plain fields that `playbook.Definition` assigns to the section
 
@@ -73,7 +72,7 @@ SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
 
 def read_values(section: EditorSection, content: str) -> dict[str, Any]:
     """Return the values of a section's fields in `content`."""
-    document = reader.parse_yaml(content).to_python()
+    document = read_document(content)
     return {name: document.get(_resolve_field_alias(document, name)) for name in section.fields}
 
 
@@ -89,7 +88,7 @@ def hash_value(value: Any) -> str:
 
 def apply_values(section: EditorSection, content: str, new_values: Mapping[str, Any]) -> str:
     """Return `content` with the section's fields updated and everything else unchanged."""
-    document, old_values = reader.parse_yaml(content).to_python(), read_values(section, content)
+    document, old_values = read_document(content), read_values(section, content)
     updates = {
         name: preserve_notation(get_playbook_specs()[name], old_values[name], new_values[name])
         for name in section.fields

@@ -59,7 +59,7 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         defaults,
         due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
         expires_minutes=fields.read_integer("expires_minutes", 1, MAX_WAIT_MINUTES) or defaults.expires_minutes,
-        told_after=fields.read_slugs("told_after") or defaults.told_after,
+        told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,
         ladder=_parse_escalation_policy(fields) or defaults.ladder,
     )
     if "all_of" in fields.nodes or "any_of" in fields.nodes:
@@ -71,7 +71,7 @@ def _parse_escalation_policy(fields: FieldReader) -> tuple[EscalationLevel, ...]
     """Return the escalation levels, earliest first."""
     return tuple(
         sorted(
-            (_parse_escalation_level(node, fields.context) for node in fields.read_list("ladder")),
+            (_parse_escalation_level(node, fields.context) for node in fields.read_list("escalation_policy")),
             key=lambda level: level.minutes,
         )
     )
@@ -84,7 +84,7 @@ def _parse_escalation_level(node: Node, context: ParseContext) -> EscalationLeve
     )
     fields.finish()
     if fields.is_mapping and not (level.minutes and level.roles):
-        context.report(node, "Each escalation level in “ladder” requires “minutes” and “roles”.")
+        context.report(node, "Each escalation level in “escalation_policy” requires “minutes” and “roles”.")
     return level
 
 

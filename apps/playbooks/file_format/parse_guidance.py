@@ -8,6 +8,7 @@ from apps.approvals.rules.vocabulary import normalise_severity
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
 from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel
+from apps.playbooks.file_format.field_names import get_standard_name
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.file_format.parse_steps import USE_RE, is_http_url
 from apps.playbooks.yaml_text.nodes import Node
@@ -80,9 +81,9 @@ def parse_recovery(fields: FieldReader) -> Recovery | None:
         return None
     recovery_fields = FieldReader(node, fields.context, "“recovery”")
     recovery = Recovery(
-        usual_minutes=recovery_fields.read_integer("usual_minutes", 0, MAX_TARGET_MINUTES),
+        usual_minutes=recovery_fields.read_integer("expected_minutes", 0, MAX_TARGET_MINUTES),
         downtime_minutes=recovery_fields.read_integer("downtime_minutes", 0, MAX_TARGET_MINUTES),
-        reach=recovery_fields.read_choice("reach", RollbackScope, RollbackScope.APPLICATION),
+        reach=recovery_fields.read_choice("scope", RollbackScope, RollbackScope.APPLICATION),
         data_loss=recovery_fields.read_choice("data_loss", DataLoss, DataLoss.NEVER),
         impact=recovery_fields.read_text("impact", max_length=MAX_TEXT_LENGTH),
         best_for=recovery_fields.read_text("best_for", max_length=MAX_TEXT_LENGTH),
@@ -98,7 +99,10 @@ def parse_targets(fields: FieldReader) -> Targets | None:
         return None
     target_fields = FieldReader(node, fields.context, "“targets”")
     targets = Targets(
-        **{name: target_fields.read_integer(name, 1, MAX_TARGET_MINUTES) for name in Targets.__dataclass_fields__}
+        **{
+            name: target_fields.read_integer(get_standard_name(name, "targets"), 1, MAX_TARGET_MINUTES)
+            for name in Targets.__dataclass_fields__
+        }
     )
     target_fields.finish()
     return targets if targets != Targets() else None
@@ -117,7 +121,7 @@ def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
         text=fields.read_text("text", max_length=MAX_TEXT_LENGTH),
         signal=fields.read_text("signal"),
         above=fields.read_number("above"),
-        above_usual_percent=fields.read_number("above_usual_percent"),
+        above_usual_percent=fields.read_number("above_baseline_percent"),
         for_minutes=fields.read_integer("for_minutes", 0, MAX_TARGET_MINUTES),
         within_minutes=fields.read_integer("within_minutes", 1, MAX_TARGET_MINUTES),
         level=fields.read_choice("level", TriggerLevel, TriggerLevel.CRITICAL) if "level" in fields.nodes else None,
@@ -141,13 +145,13 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
     fields = FieldReader(node, context, "A decision rule")
     rule = DecisionRule(
         issue=fields.read_text("issue", required=True, max_length=MAX_TEXT_LENGTH),
-        wrong=fields.read_choices("wrong", Symptom),
+        wrong=fields.read_choices("symptoms", Symptom),
         above_percent=fields.read_number("above_percent"),
         up_to_percent=fields.read_number("up_to_percent"),
         fix_above_minutes=fields.read_integer("fix_above_minutes", 1, MAX_TARGET_MINUTES),
         no_workaround=fields.read_boolean("no_workaround"),
         severity=normalise_severity(fields.read_text("severity")) or fields.read_text("severity"),
-        choose=fields.read_choice("choose", Recommendation, Recommendation.THIS),
+        choose=fields.read_choice("recommendation", Recommendation, Recommendation.THIS),
         respond_minutes=fields.read_integer("respond_minutes", 0, MAX_TARGET_MINUTES),
         line=node.line,
     )

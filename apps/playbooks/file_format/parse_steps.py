@@ -27,7 +27,7 @@ from apps.playbooks.yaml_text.nodes import Node
 from rollback_portal.sdk.contract import Risk
 
 USE_RE = re.compile(r"([a-z_]{1,40})\.([a-z][a-z0-9_]{0,59})")
-STEP_KINDS = ("use", "check", "human")
+STEP_KINDS = ("use", "check", "manual")
 CHECK_TARGET_FIELDS = ("path", "url", "use")  # a check sets exactly one
 MAX_STEP_SECONDS = 24 * 60 * 60
 HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}")
@@ -43,13 +43,13 @@ def parse_step_list(fields: FieldReader) -> tuple[Step, ...]:
 
 
 def parse_losses(fields: FieldReader) -> tuple[Loss, ...]:
-    """Parse the `losses` field. Each loss is a string or `{name, text}`."""
-    return tuple(_parse_loss(node, fields.context) for node in fields.read_list("losses"))
+    """Parse the `data_loss` field. Each loss is a string or `{name, text}`."""
+    return tuple(_parse_loss(node, fields.context) for node in fields.read_list("data_loss"))
 
 
 def _parse_loss(node: Node, context: ParseContext) -> Loss:
     if not isinstance(node.value, dict):
-        text = parse_text(node, context, "losses", max_length=MAX_TEXT_LENGTH, template=True)
+        text = parse_text(node, context, "data_loss", max_length=MAX_TEXT_LENGTH, template=True)
         return Loss(name=derive_slug(text), text=text)
     fields = FieldReader(node, context, "A data loss entry")
     text = fields.read_text("text", required=True, max_length=MAX_TEXT_LENGTH, template=True)
@@ -69,10 +69,10 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     kinds = [kind for kind in STEP_KINDS if kind in fields.nodes]
     is_gate = not kinds and fields.nodes.get("approvals") is not None
     if fields.is_mapping and len(kinds) != 1 and not is_gate:
-        message = f"Step {position} must have exactly one of “use”, “check” or “human”, or only “approvals”."
+        message = f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”."
         context.report(node, message)
     if kinds:
-        parse_kind = {"use": _parse_action_step, "check": _parse_check_step, "human": _parse_manual_step}[kinds[0]]
+        parse_kind = {"use": _parse_action_step, "check": _parse_check_step, "manual": _parse_manual_step}[kinds[0]]
     else:
         parse_kind = _parse_gate_step if is_gate else _parse_manual_step
     step = parse_kind(fields, _parse_common_fields(fields, kinds))
@@ -90,14 +90,14 @@ def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> dict[str, Any
     return {
         "name": fields.read_text("name", required=True),
         "on_failure": fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),
-        "usual_seconds": fields.read_integer("usual_seconds", 0, MAX_STEP_SECONDS),
-        "gives_up_seconds": fields.read_integer("gives_up_seconds", 1, MAX_STEP_SECONDS),
+        "usual_seconds": fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
+        "gives_up_seconds": fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
         "losses": parse_losses(fields),
         "approvals": parse_approvals.parse_step_rule(fields),
         "only_if": _parse_conditions(fields),
-        "if_it_fails": fields.read_slug("if_it_fails"),
-        "turns_on": fields.read_slug("turns_on"),
-        "turns_off": fields.read_slug("turns_off"),
+        "if_it_fails": fields.read_slug("fallback_playbook"),
+        "turns_on": fields.read_slug("enables"),
+        "turns_off": fields.read_slug("disables"),
         "line": fields.node.line,
     }
 
@@ -152,7 +152,7 @@ def _parse_check_step(fields: FieldReader, common: dict[str, Any]) -> Step:
 def _parse_check(node: Node, context: ParseContext) -> Check:
     fields = FieldReader(node, context, "A check")
     within_seconds = fields.read_integer("within_seconds", 1, MAX_STEP_SECONDS) or CHECK_WITHIN_SECONDS
-    holds_minutes = fields.read_integer("holds_minutes", 1, MAX_STEP_SECONDS // 60) or 0
+    holds_minutes = fields.read_integer("stable_minutes", 1, MAX_STEP_SECONDS // 60) or 0
     base_check = _parse_provider_check(fields) if "use" in fields.nodes else _parse_http_check(fields)
     check = replace(base_check, within_seconds=within_seconds, holds_minutes=holds_minutes)
     fields.finish()
@@ -245,9 +245,9 @@ def _parse_expected_json(fields: FieldReader) -> dict[str, Any] | None:
 
 
 def _parse_manual_step(fields: FieldReader, common: dict[str, Any]) -> Step:
-    has_instructions = "human" in fields.nodes
+    has_instructions = "manual" in fields.nodes
     instructions = (
-        fields.read_text("human", required=True, max_length=MAX_TEXT_LENGTH, template=True) if has_instructions else ""
+        fields.read_text("manual", required=True, max_length=MAX_TEXT_LENGTH, template=True) if has_instructions else ""
     )
     return HumanStep(
         **common,

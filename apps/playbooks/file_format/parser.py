@@ -10,7 +10,7 @@ from apps.playbooks.definition import playbook
 from apps.playbooks.definition.guidance import Applicability
 from apps.playbooks.definition.plain_field import PlainField
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format import parse_approvals, parse_guidance, parse_people, parse_steps
+from apps.playbooks.file_format import field_names, parse_approvals, parse_guidance, parse_people, parse_steps
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.nodes import Node, build_source_map, from_python
@@ -62,7 +62,7 @@ def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 def _parse_definition(root: Node) -> Definition:
     context = ParseContext()
-    fields = FieldReader(root, context, "A playbook")
+    fields = FieldReader(field_names.standardise_node(root, context.problems), context, "A playbook")
     _validate_version(fields)
     inputs = parse_people.parse_inputs(fields)
     context.inputs = frozenset(declaration.name for declaration in inputs)
@@ -87,7 +87,7 @@ def _parse_definition(root: Node) -> Definition:
         messages=parse_people.parse_messages(fields),
         checklists=parse_people.parse_checklists(fields, used_ids),
         verification=parse_people.parse_verification(fields, used_ids),
-        source_map=build_source_map(root),
+        source_map=field_names.add_stored_paths(build_source_map(root)),
     )
     fields.finish()
     if context.problems:
@@ -101,7 +101,7 @@ def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
     return {
         name: custom_parsers[name](fields)
         if name in custom_parsers
-        else PLAIN_FIELD_READERS[plain_field.kind](fields, name, plain_field)
+        else PLAIN_FIELD_READERS[plain_field.kind](fields, field_names.get_standard_name(name), plain_field)
         for name, plain_field in playbook.get_plain_fields().items()
     }
 
@@ -124,10 +124,10 @@ def _parse_summary(fields: FieldReader) -> str:
 
 
 def _parse_fits(fields: FieldReader) -> Applicability:
-    node = fields.get("fits")
+    node = fields.get("applies_to")
     if node is None:
         return Applicability()
-    fits_fields = FieldReader(node, fields.context, "“fits”")
+    fits_fields = FieldReader(node, fields.context, "“applies_to”")
     applicability = Applicability(
         organisations=fits_fields.read_slugs("organisations"), services=fits_fields.read_slugs("services")
     )

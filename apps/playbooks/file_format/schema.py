@@ -20,6 +20,7 @@ from apps.playbooks.definition.vocabulary import (
     Symptom,
     TriggerLevel,
 )
+from apps.playbooks.file_format.field_names import ROOT_SCOPE, get_child_scope, get_standard_name
 from apps.playbooks.file_format.fields import (
     DURATION_UNITS,
     MAX_ENTRIES,
@@ -57,6 +58,36 @@ PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], Schema]] = {
 
 def json_schema() -> Schema:
     """Return the schema of a version 1 playbook. Placeholders are validated by the parser, not the schema."""
+    return _add_standard_names(build_stored_schema(), ROOT_SCOPE)
+
+
+def _add_standard_names(schema: Schema, scope: str) -> Schema:
+    """Return `schema` with each renamed field under its standard name as well, and the stored name deprecated."""
+    if not scope:
+        return schema
+    schema = dict(schema)
+    for keyword in schema.keys() & {"anyOf", "oneOf"}:
+        schema[keyword] = [_add_standard_names(option, scope) for option in schema[keyword]]
+    if "items" in schema:
+        schema["items"] = _add_standard_names(schema["items"], scope)
+    if "properties" not in schema:
+        return schema
+    stored_properties, schema["properties"] = schema["properties"], {}
+    for name, field in stored_properties.items():
+        new_name = get_standard_name(name, scope)
+        schema["properties"][new_name] = _add_standard_names(field, get_child_scope(scope, name))
+        if new_name == name:
+            continue
+        schema["properties"][name] = {**field, "deprecated": True, "description": f"Use `{new_name}`."}
+        schema.setdefault("dependentSchemas", {})[name] = {"not": {"required": [new_name]}}
+        if name in schema["required"]:
+            schema["required"] = [required for required in schema["required"] if required != name]
+            schema |= {"if": {"not": {"required": [name]}}, "then": {"required": [new_name]}}
+    return schema
+
+
+def build_stored_schema() -> Schema:
+    """Return the schema with the stored field names only. The editor derives its forms from it."""
     fields: Schema = {}
     plain_schemas = {
         name: PLAIN_FIELD_SCHEMAS[plain_field.kind](plain_field)

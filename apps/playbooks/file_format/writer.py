@@ -27,6 +27,7 @@ from apps.playbooks.definition.playbook import (
     Step,
 )
 from apps.playbooks.definition.vocabulary import DataLoss, InputKind, OnFailure, Recommendation
+from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.yaml_text import writer
 from rollback_portal.sdk.contract import Risk
 
@@ -48,11 +49,11 @@ def content_hash(definition: Definition) -> str:
 
 def to_yaml(definition: Definition) -> str:
     """Return the playbook as YAML in reading order. Comments from the original text are not preserved."""
-    return writer.emit(to_document(definition))
+    return writer.emit(to_standard_names(to_document(definition)))
 
 
 def to_document(definition: Definition) -> Document:
-    """Return the playbook as dicts, lists and scalars, omitting default values."""
+    """Return the playbook as dicts, lists and scalars under the stored field names, omitting default values."""
     plain_values = {
         name: _omit_default(getattr(definition, name), plain_field.default)
         for name, plain_field in playbook.get_plain_fields().items()

@@ -71,7 +71,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
             "nobody_agrees",
             f"approvals.by_severity.{unapproved_severities[0]}",
             message,
-            "Add the roles to notify under told_after.",
+            "Add the roles to notify under notify_afterwards.",
         )
 
 

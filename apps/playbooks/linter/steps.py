@@ -96,7 +96,7 @@ def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Itera
                 "loss_not_named",
                 f"steps[{position - 1}]",
                 message,
-                "Add “losses” to describe the data loss for approvers.",
+                "Add “data_loss” to describe the data loss for approvers.",
             )
 
 
@@ -186,7 +186,7 @@ def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> It
                 if turned_off_earlier
                 else f"Step {index + 1} turns “{step.turns_on}” on, and no step turns it off."
             )
-            advice = f"Add a later step with turns_off: {step.turns_on}."
+            advice = f"Add a later step with disables: {step.turns_on}."
             yield warning("stays_on", f"steps[{index}].turns_on", message, advice)
 
 
@@ -197,7 +197,7 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
         if step.turns_off and step.turns_off not in names:
             message = f"Step {index + 1} turns “{step.turns_off}” off, but no step turns it on."
             yield warning(
-                "never_on", f"steps[{index}].turns_off", message, "Add a matching turns_on to an earlier step."
+                "never_on", f"steps[{index}].turns_off", message, "Add a matching enables to an earlier step."
             )
 
 

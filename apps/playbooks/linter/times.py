@@ -68,7 +68,7 @@ def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iter
                 f"It is to be noticed within {detection_target} min, "
                 f"but this signal has to last {sustained_minutes} min first."
             )
-            advice = "Reduce for_minutes or increase notice_minutes."
+            advice = "Reduce for_minutes or increase detect_minutes."
             yield warning("noticed_too_late", f"triggers[{index}]", message, advice)
 
 

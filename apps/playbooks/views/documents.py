@@ -19,6 +19,7 @@ from apps.playbooks import document_import, permissions
 from apps.playbooks.documents.line_report import LineOutcome
 from apps.playbooks.documents.print_page import parse_printed_playbook
 from apps.playbooks.editor.forms import CorrectionForm, DocumentForm
+from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.library import MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE, render_markdown
 from apps.playbooks.models import Document, Revision
 from apps.playbooks.views.document_rows import build_document_rows
@@ -126,7 +127,7 @@ def download_markdown(request: Request, slug: str, number: int) -> HttpResponse:
 def download_yaml(request: Request, slug: str, number: int) -> HttpResponse:
     """Download a revision's original YAML. Uploading it again gives the same hash."""
     return _build_download_response(
-        _get_revision(request, slug, number).content, f"{slug}-{number}.yaml", YAML_CONTENT_TYPE
+        standardise_text(_get_revision(request, slug, number).content), f"{slug}-{number}.yaml", YAML_CONTENT_TYPE
     )
 
 

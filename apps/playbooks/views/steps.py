@@ -16,12 +16,11 @@ from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.editor import drafts, sections, step_actions, unsaved
-from apps.playbooks.editor.edit_text import update_step
+from apps.playbooks.editor.edit_text import read_document, update_step
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
-from apps.playbooks.yaml_text import reader
 from apps.timeline.exceptions import ApplicationError, NotFoundError
 
 PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
@@ -157,7 +156,7 @@ def _find_current_position(step_names: list[str], position: int, original_name: 
 
 def _get_autosave_key(content: str, position: int) -> str:
     """Return the step's autosave key. It is a hash of the step's content, so it survives reordering."""
-    steps = reader.parse_yaml(content).to_python()["steps"]
+    steps = read_document(content)["steps"]
     if not 1 <= position <= len(steps):
         raise NotFoundError("Step not found.")
     return f"steps/{sections.hash_value(steps[position - 1])}"
@@ -167,7 +166,7 @@ def _build_form(
     playbook: Playbook, content: str, position: int, data: QueryDict | None, version_fields: dict[str, Any]
 ) -> StepForm:
     step = parse(content).steps[position - 1]
-    step_document = reader.parse_yaml(content).to_python()["steps"][position - 1]
+    step_document = read_document(content)["steps"][position - 1]
     available = sections.get_available_choices(playbook.organisation_id, exclude_slug=playbook.slug)
     return StepForm(step, step_document, get_installed_catalogue(), available, data, initial=version_fields)
 

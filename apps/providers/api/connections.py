@@ -177,8 +177,8 @@ def create_check(request: Request, id: str) -> dict[str, Any]:
     return check_as_json(lifecycle.check(connection, by=rest_api.get_actor(request)))
 
 
-@router.post("/connections/{id}/examinations", response=ExaminationAnswer, summary="Run a provider check")
-def create_examination(request: Request, id: str, body: NewExamination) -> dict[str, Any]:
+@router.post("/connections/{id}/check-runs", response=ExaminationAnswer, summary="Run a provider check")
+def create_check_run(request: Request, id: str, body: NewExamination) -> dict[str, Any]:
     """Runs the same read-only check as a playbook step. The caller and the check are audit-logged."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)

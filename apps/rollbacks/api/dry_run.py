@@ -22,8 +22,8 @@ class TriedOn(rest_api.Body):
     incident: str = Field("", description="Required. ID of a past or open incident.")
 
 
-@router.get("/playbooks/{slug}/revisions/{number}/trial", response=dict, summary="Dry-run a playbook revision")
-def get_trial(request: Request, slug: str, number: str, query: Query[TriedOn]) -> dict[str, Any]:
+@router.get("/playbooks/{slug}/revisions/{number}/dry-run", response=dict, summary="Dry-run a playbook revision")
+def get_dry_run(request: Request, slug: str, number: str, query: Query[TriedOn]) -> dict[str, Any]:
     """Returns the plan for a past or open incident, with what actually happened.
 
     Reads from providers; changes nothing.

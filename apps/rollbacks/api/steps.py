@@ -45,9 +45,11 @@ def get_step(request: Request, id: str, position: str) -> dict[str, Any]:
     }
 
 
-@router.post("/rollbacks/{id}/steps/{position}/readings", response={201: dict}, summary="Check a step's current state")
+@router.post(
+    "/rollbacks/{id}/steps/{position}/state-checks", response={201: dict}, summary="Check a step's current state"
+)
 @rest_api.idempotent_after_reading
-def create_reading(request: Request, id: str, position: str) -> Callable[[], Status]:
+def create_state_check(request: Request, id: str, position: str) -> Callable[[], Status]:
     """Reads the provider or the checked URL once. Changes nothing and is safe to repeat."""
     rest_api.require_scope(request, rest_api.WRITE)
     rollback, step = _find_rollback_and_step(request, id, position)
@@ -93,9 +95,9 @@ def create_compensation(request: Request, id: str, position: str, body: StepDeed
     return Status(202, as_json(reload_rollback(rollback)))
 
 
-@router.post("/rollbacks/{id}/steps/{position}/adoption", response={202: dict}, summary="Mark a step as done")
+@router.post("/rollbacks/{id}/steps/{position}/mark-done", response={202: dict}, summary="Mark a step as done")
 @rest_api.idempotent_after_reading
-def create_adoption(request: Request, id: str, position: str, body: StepDeed) -> Callable[[], Status]:
+def mark_step_done(request: Request, id: str, position: str, body: StepDeed) -> Callable[[], Status]:
     """`approval` is the request that a second user must approve. A manual step needs no second approver.
 
     The provider's current state is stored with the evidence.

@@ -39,6 +39,7 @@ COMMANDS_WITHOUT_PREPARE = {
     "restore",
 }
 # Commands that may create a new data directory. For any other, a missing directory is probably a typo.
+DRY_RUN_OPTIONS = frozenset({"--dry-run", "--aside"})  # of `restore`; --aside is deprecated
 BOOTSTRAP_COMMANDS = COMMANDS_WITHOUT_PREPARE | {"organisation", "setup-link"}
 COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore"}
 # Placeholder settings for help, which needs no database, and for the fault campaign, which creates one.
@@ -58,9 +59,9 @@ def main(arguments: list[str]) -> int:
     data_path, command_args = _extract_data_dir_option(arguments)
     if command_args[:1] == ["faults"] or _is_help_request(command_args):
         _exec((*MANAGE_COMMAND, *command_args), {**os.environ, **PLACEHOLDER_ENV})
-    if command_args[0] == "restore" and "--aside" in command_args:
+    if command_args[0] == "restore" and not DRY_RUN_OPTIONS.isdisjoint(command_args):
         return restore.run_trial_restore(
-            [argument for argument in command_args if argument != "--aside"], _run_on_stopped_instance
+            [argument for argument in command_args if argument not in DRY_RUN_OPTIONS], _run_on_stopped_instance
         )
     data_dir = DataDir(resolve_data_dir(data_path))
     try:

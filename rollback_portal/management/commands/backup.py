@@ -28,6 +28,6 @@ class Command(BaseCommand):
         backup.create(path)
         self.stderr.write(
             f"Backup written to {path} ({path.stat().st_size / 1e6:.1f} MB). The file contains the encryption "
-            f"keys, so store it encrypted. To test a restore, run: {format_command('portal restore')} --aside "
+            f"keys, so store it encrypted. To test a restore, run: {format_command('portal restore')} --dry-run "
             f"{options['file']}"
         )

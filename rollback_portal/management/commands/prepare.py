@@ -25,7 +25,7 @@ from rollback_portal.pooler_check import detect_pooler, open_raw_connection
 
 
 class Command(BaseCommand):
-    """`prepare [--demo] [--new-keys] [--alone]`. Idempotent, and safe while an older version is running."""
+    """`prepare [--demo] [--new-keys] [--single-node]`. Idempotent, and safe while an older version is running."""
 
     help = (
         "Run migrations as the owner role, grant privileges to the application role, and install the default "
@@ -38,14 +38,17 @@ class Command(BaseCommand):
         parser.add_argument("--demo", action="store_true", help="also seed the demo data")
         parser.add_argument("--new-keys", action="store_true", help="accept a changed SECRET_KEY or ENCRYPTION_KEYS")
         parser.add_argument(
-            "--alone", action="store_true", help="single-machine database: adopt this machine's keys and instance name"
+            "--single-node",
+            action="store_true",
+            help="single-machine database: adopt this machine's keys and instance name",
         )
+        parser.add_argument("--alone", action="store_true", dest="single_node", help="deprecated; use --single-node")
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Check the preconditions and prepare the database, under an advisory lock."""
         owner_alias = "owner" if "owner" in settings.DATABASES else "default"
-        single_node, new_keys = options["alone"], options["alone"] or options["new_keys"]
+        single_node, new_keys = options["single_node"], options["single_node"] or options["new_keys"]
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):

@@ -26,24 +26,25 @@ from rollback_portal.database_version import require_supported_version
 
 
 class Command(BaseCommand):
-    """`restore FILE [--yes]`. Asks before overwriting data. The launcher handles `--aside` before Django starts."""
+    """`restore FILE [--yes]`. Asks before overwriting data. The launcher handles `--dry-run` before Django starts."""
 
-    help = "Replace all data with a backup. Use --aside to test a backup without changing anything."
+    help = "Replace all data with a backup. Use --dry-run to test a backup without changing anything."
     requires_system_checks = []
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("file", type=Path, help="file created by the `backup` command")
         parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
         parser.add_argument(
-            "--aside", action="store_true", help="restore into a temporary directory, verify the result and delete it"
+            "--dry-run", action="store_true", help="restore into a temporary directory, verify the result and delete it"
         )
+        parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Restore the backup, migrate it, freeze rollbacks and print the next steps."""
-        if options["aside"]:
+        if options["dry_run"]:
             raise CommandError(
-                "--aside requires a temporary PostgreSQL server, which this command cannot start. Nothing "
-                "was changed. Run `rollback-portal restore --aside FILE` on any machine instead."
+                "--dry-run requires a temporary PostgreSQL server, which this command cannot start. Nothing "
+                "was changed. Run `rollback-portal restore --dry-run FILE` on any machine instead."
             )
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
         require_supported_version()

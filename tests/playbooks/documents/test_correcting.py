@@ -42,7 +42,7 @@ def test_correction_reclassifies_line(rae, document):
     document_import.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "background" not in draft.content
-    assert "{name: Open the shop, human: The shop sells bread.}" in draft.content
+    assert "{name: Open the shop, manual: The shop sells bread.}" in draft.content
 
 
 def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):

@@ -134,7 +134,7 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     page_url = "/playbooks/portal-release-rollback/revisions/1"
     assert browser_for(rae).get(f"{page_url}/playbook.md").content == markdown_response.content
     assert browser_for(rae).get(f"{page_url}/playbook.yaml").content.decode() == MINIMAL_PLAYBOOK
-    html = browser_for(rae).get(f"{page_url}/paper/").content.decode()
+    html = browser_for(rae).get(f"{page_url}/print/").content.decode()
     assert "<code>vercel rollback &lt;rollback target deployment&gt;</code>" in html
     assert "Completed at ____" in html
-    assert [browser_for(person).get(f"{page_url}/paper/").status_code for person in (sam, mallory)] == [403, 404]
+    assert [browser_for(person).get(f"{page_url}/print/").status_code for person in (sam, mallory)] == [403, 404]

@@ -16,7 +16,7 @@ from apps.timeline.audit_log import SYSTEM
 
 class Command(BaseCommand):
     """person create EMAIL --organisation SLUG [--role ROLE …] [--name NAME] [--password-stdin]
-    person apart EMAIL EMAIL --organisation SLUG
+    person mark-distinct EMAIL EMAIL --organisation SLUG
     person erase EMAIL --organisation SLUG [--yes]"""
 
     help = "Add or erase a user, or mark two similar accounts as belonging to different people."
@@ -32,9 +32,13 @@ class Command(BaseCommand):
         create_parser.add_argument(
             "--password-stdin", action="store_true", help="read the password from standard input"
         )
-        apart_parser = subparsers.add_parser("apart", help="mark two similar accounts as belonging to different people")
-        apart_parser.add_argument("emails", nargs=2, metavar="EMAIL")
-        apart_parser.add_argument("--organisation", required=True, metavar="SLUG")
+        for name, help_text in (
+            ("mark-distinct", "confirm that two similar accounts belong to different users"),
+            ("apart", "deprecated; use mark-distinct"),
+        ):
+            distinct_parser = subparsers.add_parser(name, help=help_text, description=help_text)
+            distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL")
+            distinct_parser.add_argument("--organisation", required=True, metavar="SLUG")
 
         erase_parser = subparsers.add_parser("erase", help="permanently erase a user's name and email address")
         erase_parser.add_argument("email", metavar="EMAIL")
@@ -44,7 +48,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         """Dispatch to the subcommand."""
         organisation = get_organisation(options["organisation"])
-        if options["deed"] == "apart":
+        if options["deed"] in ("mark-distinct", "apart"):
             self._mark_distinct(organisation, *options["emails"])
         elif options["deed"] == "erase":
             self._erase(_get_person(organisation, options["email"]), options["yes"])

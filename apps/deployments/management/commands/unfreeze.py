@@ -22,10 +22,10 @@ from apps.deployments.models import Freeze
 
 
 class Command(BaseCommand):
-    """unfreeze --user EMAIL [--second EMAIL] --reason TEXT [--service SLUG [--environment NAME]] [--all]
+    """unfreeze --user EMAIL [--approver EMAIL] --reason TEXT [--service SLUG [--environment NAME]] [--all]
 
-    One person requests the lift and another approves it. Without --second, the approval request stays open for a vote
-    in the browser. A global freeze requires --second.
+    One person requests the lift and another approves it. Without --approver, the approval request stays open for a vote
+    in the browser. A global freeze requires --approver.
     """
 
     help = (
@@ -37,16 +37,17 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         add_freeze_arguments(parser)
         parser.add_argument(
-            "--second", metavar="EMAIL", help="approver who is present; recorded as named by the operator"
+            "--approver", metavar="EMAIL", help="approver who is present; recorded as named by the operator"
         )
+        parser.add_argument("--second", metavar="EMAIL", dest="approver", help="deprecated; use --approver")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Request a lift for each freeze of the scope. With --second, lift it immediately as the operator."""
+        """Request a lift for each freeze of the scope. With --approver, lift it immediately as the operator."""
         person = get_person_by_email(options["user"], options["organisation"])
-        approver = get_person_by_email(options["second"], person.organisation.slug) if options["second"] else None
+        approver = get_person_by_email(options["approver"], person.organisation.slug) if options["approver"] else None
         if options["all"] and approver is None:
             raise CommandError(
-                "--all requires --second EMAIL, because an approval in the browser covers only one "
+                "--all requires --approver EMAIL, because an approval in the browser covers only one "
                 "organisation. Nothing was changed."
             )
         freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), options["stops"])

@@ -1,0 +1,171 @@
+"""The standard names of playbook fields whose released names are deprecated.
+
+The parser accepts both names, and everything written as YAML uses the standard one. The deprecated names remain the
+stored names: they are the keys of the canonical form, so content hashes and API responses are the same with either.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from ruamel.yaml import YAML
+from ruamel.yaml.error import YAMLError
+from ruamel.yaml.nodes import MappingNode, SequenceNode
+
+from apps.playbooks.yaml_text.nodes import Node, SourceMap
+from apps.playbooks.yaml_text.problems import Problem
+
+# The stored name → the standard name, for each kind of mapping in a playbook.
+STANDARD_NAMES: Mapping[str, Mapping[str, str]] = {
+    "playbook": {
+        "edition": "document_version",
+        "only_practice": "drill_only",
+        "fits": "applies_to",
+        "safeguards": "preconditions",
+        "losses": "data_loss",
+        "if_it_fails": "fallback_playbook",
+        "records": "documentation_tasks",
+    },
+    "recovery": {"usual_minutes": "expected_minutes", "reach": "scope"},
+    "trigger": {"above_usual_percent": "above_baseline_percent"},
+    "decision": {"wrong": "symptoms", "choose": "recommendation"},
+    "targets": {"notice_minutes": "detect_minutes"},
+    "approvals": {"told_after": "notify_afterwards", "ladder": "escalation_policy"},
+    "step": {
+        "human": "manual",
+        "usual_seconds": "expected_seconds",
+        "gives_up_seconds": "timeout_seconds",
+        "losses": "data_loss",
+        "if_it_fails": "fallback_playbook",
+        "turns_on": "enables",
+        "turns_off": "disables",
+    },
+    "check": {"holds_minutes": "stable_minutes"},
+    "item": {"proven_by": "verified_by"},
+}
+STORED_NAMES = {scope: {new: old for old, new in names.items()} for scope, names in STANDARD_NAMES.items()}
+# The kind of mapping under each field. Keys anywhere else, such as under `with`, belong to the user and are left alone.
+CHILD_SCOPES: Mapping[str, Mapping[str, str]] = {
+    "playbook": {
+        "recovery": "recovery",
+        "triggers": "trigger",
+        "decisions": "decision",
+        "targets": "targets",
+        "approvals": "approvals",
+        "steps": "step",
+        "verification": "stage",
+        "checklists": "checklist",
+    },
+    "approvals": {"by_severity": "by_severity"},
+    "step": {"approvals": "approvals", "check": "check"},
+    "stage": {"checks": "step", "items": "item"},
+    "checklist": {"items": "item"},
+}
+ROOT_SCOPE = "playbook"
+DEPRECATED_NAME_RE = re.compile(
+    rf"\b({'|'.join(name for names in STANDARD_NAMES.values() for name in names)})[\"']?\s*:"
+)
+
+
+def get_standard_name(name: str, scope: str = ROOT_SCOPE) -> str:
+    """Return the standard name of a field."""
+    return STANDARD_NAMES.get(scope, {}).get(name, name)
+
+
+def get_child_scope(scope: str, name: str) -> str:
+    """Return the kind of mapping under the field `name`, or "" if it contains no renamed fields."""
+    return "approvals" if scope == "by_severity" else CHILD_SCOPES.get(scope, {}).get(name, "")
+
+
+def to_standard_names(value: Any, scope: str = ROOT_SCOPE) -> Any:
+    """Return a playbook document, or the part of it that `scope` names, with the standard field names."""
+    return _rename_keys(value, scope, STANDARD_NAMES)
+
+
+def to_stored_names(value: Any, scope: str = ROOT_SCOPE) -> Any:
+    """Return a playbook document, or the part of it that `scope` names, with the stored field names."""
+    return _rename_keys(value, scope, STORED_NAMES)
+
+
+def _rename_keys(value: Any, scope: str, names: Mapping[str, Mapping[str, str]]) -> Any:
+    if scope and isinstance(value, list):
+        return [_rename_keys(child, scope, names) for child in value]
+    if scope and isinstance(value, dict):
+        return {
+            names.get(scope, {}).get(name, name): _rename_keys(child, get_child_scope(scope, name), names)
+            for name, child in value.items()
+        }
+    return value
+
+
+def to_stored_path(path: str) -> str:
+    """Return a path such as `steps[2].timeout_seconds` with the stored field names."""
+    scope, segments = ROOT_SCOPE, []
+    for segment in path.split("."):
+        name, bracket, index = segment.partition("[")
+        segments.append(STORED_NAMES.get(scope, {}).get(name, name) + bracket + index)
+        scope = get_child_scope(scope, name)
+    return ".".join(segments)
+
+
+def add_stored_paths(source_map: SourceMap) -> SourceMap:
+    """Return a source map that also locates the stored paths, which the linter reports."""
+    stored_positions = {to_stored_path(path): position for path, position in source_map.positions.items()}
+    return SourceMap({**stored_positions, **source_map.positions}) if stored_positions else source_map
+
+
+def standardise_node(node: Node, problems: list[Problem], scope: str = ROOT_SCOPE) -> Node:
+    """Return `node` with the standard field names, and add a problem for each field that is set under both names.
+
+    Paths and positions still refer to the source.
+    """
+    if scope and isinstance(node.value, list):
+        return replace(node, value=[standardise_node(child, problems, scope) for child in node.value])
+    if not scope or not isinstance(node.value, dict):
+        return node
+    children = {}
+    for name, child in node.value.items():
+        standard_name = get_standard_name(name, scope)
+        if standard_name != name and standard_name in node.value:
+            message = f"“{name}” is the deprecated name of “{standard_name}”, and both are set. Remove “{name}”."
+            problems.append(Problem(message, child.path, child.key_line, None))
+        else:
+            children[standard_name] = standardise_node(child, problems, get_child_scope(scope, name))
+    return replace(node, value=children)
+
+
+def standardise_text(content: str, only_field: str = "") -> str:
+    """Return a valid playbook's YAML with the standard field names. Comments, layout and values are unchanged.
+
+    `only_field` restricts the change to the top-level field with that stored name. Text that parses only after the
+    reader's repairs, such as removing code fences, is returned unchanged.
+    """
+    if not DEPRECATED_NAME_RE.search(content):
+        return content
+    try:
+        root = YAML(typ="safe", pure=True).compose(content)
+    except YAMLError:
+        return content
+    if not isinstance(root, MappingNode):
+        return content
+    if only_field:
+        root.value = [pair for pair in root.value if pair[0].value in (only_field, get_standard_name(only_field))]
+    for key, standard_name in reversed(list(_iter_deprecated_keys(root, ROOT_SCOPE))):
+        start, end = key.start_mark.index, key.end_mark.index
+        content = content[:start] + content[start:end].replace(key.value, standard_name) + content[end:]
+    return content
+
+
+def _iter_deprecated_keys(node: Any, scope: str) -> Iterator[tuple[Any, str]]:
+    """Yield each deprecated key under a ruamel.yaml node with its standard name, in source order."""
+    if scope and isinstance(node, SequenceNode):
+        for child in node.value:
+            yield from _iter_deprecated_keys(child, scope)
+    elif scope and isinstance(node, MappingNode):
+        for key, child in node.value:
+            if key.value in STANDARD_NAMES.get(scope, {}):
+                yield key, get_standard_name(key.value, scope)
+            yield from _iter_deprecated_keys(child, get_child_scope(scope, key.value))

@@ -1,0 +1,98 @@
+"""A playbook means the same with the deprecated and the standard field names."""
+
+import jsonschema
+import pytest
+
+from apps.playbooks.editor.edit_text import set_fields, update_step
+from apps.playbooks.file_format.field_names import STANDARD_NAMES, standardise_text
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.file_format.schema import json_schema
+from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
+from apps.playbooks.shipped import load_built_in
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.yaml_text.reader import parse_yaml
+
+OLD_TEXT = """\
+version: 1
+slug: legacy
+name: Legacy
+edition: v2
+only_practice: true
+fits: {services: [portal]}
+recovery: {usual_minutes: 5, reach: data, data_loss: possible}
+triggers: [{signal: errors, above_usual_percent: 50}]
+decisions: [{issue: Outage, wrong: [], choose: this}]
+safeguards: [A backup exists.]
+targets: {notice_minutes: 5}
+approvals:
+  all_of: [founder]
+  ladder: [{minutes: 5, roles: [cto]}]  # ladder: a comment
+  by_severity: {P0: {all_of: [], "told_after": [cto]}}
+losses: [Sessions are deleted.]
+steps:
+  - {name: Call, use: hosting.request, with: {json: {human: true}}, turns_on: maintenance, gives_up_seconds: 2m}
+  - {name: Inspect, human: Check the logs., usual_seconds: 30, turns_off: maintenance, if_it_fails: other}
+  - {name: Verify, check: {path: /, holds_minutes: 2}, losses: [None.], approvals: {all_of: [cto], told_after: [cto]}}
+if_it_fails: other
+verification:
+  - title: First hour
+    until_minutes: 60
+    checks: [{name: Healthy, check: {path: /, holds_minutes: 1}}]
+    items: [{text: Confirm., proven_by: Verify}]
+checklists: [{title: Review, items: [{text: Review., proven_by: Call}]}]
+records: [The changelog]
+"""
+NEW_TEXT = standardise_text(OLD_TEXT)
+RELEASED_HASH = (
+    "82b8243dccc4cab85aa60459ac0d6ccd9d5c4de35f36c50dd62ba3431d0b2c2a"  # of OLD_TEXT, before the fields were renamed
+)
+VALIDATOR = jsonschema.Draft202012Validator(json_schema())
+
+
+def test_example_covers_every_renamed_field():
+    for names in STANDARD_NAMES.values():
+        assert all(old in OLD_TEXT and new in NEW_TEXT for old, new in names.items())
+
+
+@pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT], ids=["deprecated", "standard"])
+def test_both_spellings_have_the_released_hash_and_keys(text):
+    VALIDATOR.validate(parse_yaml(text).to_python())
+    definition = parse(text)
+    assert content_hash(definition) == RELEASED_HASH
+    assert "ladder" in to_document(definition)["approvals"]
+    assert definition.source_map.locate("approvals.ladder")[0] == 14
+
+
+def test_comments_and_parameters_are_not_renamed():
+    assert "# ladder: a comment" in NEW_TEXT
+    assert "{json: {human: true}}" in NEW_TEXT
+
+
+def test_export_and_built_in_playbooks_use_the_standard_names():
+    for text in (to_yaml(parse(OLD_TEXT)), *(playbook.text for playbook in load_built_in())):
+        assert standardise_text(text) == text
+
+
+def test_both_names_at_once_are_rejected_with_the_line():
+    text = OLD_TEXT.replace("  by_severity", "  escalation_policy: []\n  by_severity")
+    assert not VALIDATOR.is_valid(parse_yaml(text).to_python())
+    with pytest.raises(InvalidPlaybookError) as raised:
+        parse(text)
+    [problem] = raised.value.problems
+    assert (problem.path, problem.line) == ("approvals.ladder", 14)
+    assert "escalation_policy" in problem.message
+
+
+def test_schema_marks_the_old_names_deprecated():
+    properties = json_schema()["properties"]
+    assert {name for name in properties if properties[name].get("deprecated")} == set(STANDARD_NAMES["playbook"])
+    approvals = properties["approvals"]["anyOf"][0]["properties"]
+    assert {name for name in approvals if approvals[name].get("deprecated")} == {"ladder", "told_after"}
+
+
+@pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT], ids=["deprecated", "standard"])
+def test_editor_writes_the_standard_names(text):
+    edited = update_step(set_fields(text, {"safeguards": ["None."]}), 1, {"gives_up_seconds": 9})
+    assert "preconditions: [None.]" in edited
+    assert "timeout_seconds: 9" in edited
+    assert parse(edited).steps[0].gives_up_seconds == 9
