@@ -1,4 +1,4 @@
-"""The portal's tag library, loaded into every template as a builtin and documented in docs/interface.md."""
+"""The portal's tag library, a builtin in every template. Documented in docs/architecture/frontend.md."""
 
 from collections.abc import Iterable, Mapping
 from types import ModuleType

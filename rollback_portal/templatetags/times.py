@@ -29,7 +29,7 @@ def format_zone(timestamp: datetime) -> str:
 
 
 def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
-    """Format a timestamp in a style: time, seconds, short, both, age, old, full or day (docs/interface.md)."""
+    """Format a timestamp in one of the styles listed in docs/architecture/frontend.md."""
     local = timezone.localtime(timestamp)
     if style == "age":
         if abs(now - timestamp) < timedelta(seconds=1):
