@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.incidents.models import Incident
-from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD
+from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_content
 from apps.postmortems.meeting import get_default_start
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
@@ -39,8 +39,7 @@ class RevisionForm(forms.Form):
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
     def __init__(self, data: Any, *, wording: PostmortemRevision, numbers: list[int]) -> None:
-        current_values = {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
-        super().__init__(data, initial={**current_values, "based_on": wording.number})
+        super().__init__(data, initial={**get_content(wording), "based_on": wording.number})
         for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(

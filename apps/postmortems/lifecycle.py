@@ -56,8 +56,9 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     base = postmortem.revisions.filter(number=based_on).first()
     if base is None:
         raise InvalidInputError("Post-mortem revision not found.", field="based_on")
-    edits = {name: value for name, value in cleaned.items() if value != getattr(base, name)}
-    conflicts = [name for name in edits if getattr(latest, name) not in (getattr(base, name), edits[name])]
+    base_content, latest_content = get_content(base), get_content(latest)
+    edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
+    conflicts = [name for name in edits if latest_content[name] not in (base_content[name], edits[name])]
     if conflicts:
         raise ApplicationError(
             (
@@ -66,12 +67,12 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
             ),
             code="changed_meanwhile",
             number=latest.number,
-            theirs={name: getattr(latest, name) for name in conflicts},
+            theirs={name: latest_content[name] for name in conflicts},
         )
-    changed_fields = [name for name in edits if edits[name] != getattr(latest, name)]
+    changed_fields = [name for name in edits if edits[name] != latest_content[name]]
     if not changed_fields:
         return latest
-    wording = _create_revision(postmortem, latest.number + 1, by, {**_get_content(latest), **edits})
+    wording = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **edits})
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer, postmortem.reviewed_at, postmortem.published_at = None, None, None
@@ -157,12 +158,18 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
 
 def _create_revision(postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any]) -> PostmortemRevision:
     return PostmortemRevision.objects.create(
-        organisation_id=postmortem.organisation_id, postmortem=postmortem, number=number, author=by, **content
+        organisation_id=postmortem.organisation_id,
+        postmortem=postmortem,
+        number=number,
+        author=by,
+        event_seqs=content[TIMELINE_FIELD],
+        **{name: content[name] for name in SECTION_TITLES},
     )
 
 
-def _get_content(wording: PostmortemRevision) -> dict[str, Any]:
-    return {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
+def get_content(revision: PostmortemRevision) -> dict[str, Any]:
+    """Return the section texts and the selected events, keyed by their form and API field names."""
+    return {**{name: getattr(revision, name) for name in SECTION_TITLES}, TIMELINE_FIELD: revision.event_seqs}
 
 
 def _get_section_title(name: str) -> str:
