@@ -1,4 +1,4 @@
-"""Guards the results in docs/benchmarks.md by asserting counts, never timings."""
+"""Guards the results in docs/reference/benchmarks.md by asserting counts, never timings."""
 
 from __future__ import annotations
 

@@ -94,7 +94,7 @@ def test_index_links_to_every_document() -> None:
     assert existing <= linked
 
 
-# --- operate.md ------------------------------------------------------------------------------------------------------
+# --- settings and commands -------------------------------------------------------------------------------------------
 
 
 ENV_ACCESS_RE = re.compile(r"os\.environ|\benv\.")
@@ -123,11 +123,11 @@ def _iter_env_var_names(tree: ast.Module) -> Iterator[str]:
 
 def find_documented_env_vars() -> set[str]:
     """Return every variable of the tables under "Environment variables"."""
-    table_rows = parse_table_rows(get_section(read_document("operate.md"), "Environment variables"))
+    table_rows = parse_table_rows(get_section(read_document("reference/settings.md"), "Environment variables"))
     return {word for cells in table_rows for word in find_code_spans(cells[0]) if ENV_VAR_RE.fullmatch(word)}
 
 
-def test_operate_md_lists_exactly_the_env_vars_in_use() -> None:
+def test_settings_reference_lists_exactly_the_env_vars_in_use() -> None:
     assert find_documented_env_vars() == find_env_vars_in_code() - set(DEPRECATED_NAMES.values())
 
 
@@ -137,10 +137,10 @@ def get_project_commands() -> set[str]:
     return commands | {"simulators"}
 
 
-def test_operate_md_lists_exactly_the_project_commands() -> None:
+def test_command_reference_lists_exactly_the_project_commands() -> None:
     documented = {
         cells[0].strip("`").split()[1]
-        for cells in parse_table_rows(get_section(read_document("operate.md"), "Commands"))
+        for cells in parse_table_rows(get_section(read_document("reference/commands.md"), "Management commands"))
     }
     assert documented == get_project_commands() - {"reseal"}  # deprecated
 
@@ -171,24 +171,18 @@ def test_every_provider_and_action_is_documented() -> None:
     assert undocumented == []
 
 
-@pytest.mark.parametrize(
-    ("name", "mark", "table"),
-    [
-        ("events.md", "events", tables.build_events_table),
-        ("api.md", "operations", tables.build_operations_table),
-    ],
-)
+@pytest.mark.parametrize(("name", "mark", "table"), tables.GENERATED_TABLES)
 def test_generated_tables_are_up_to_date(name: str, mark: str, table: object) -> None:
     assert callable(table)
     assert tables.extract_table(read_document(name), mark) == table(), "Run: python -m tests.conventions.tables"
 
 
-# --- how-a-rollback-runs.md ------------------------------------------------------------------------------------------
+# --- architecture/run-lifecycle.md -----------------------------------------------------------------------------------
 
 
 def test_documented_states_match_transition_tables() -> None:
     documented: list[tuple[set[str], set[str]]] = []
-    for cells in parse_table_rows(get_section(read_document("how-a-rollback-runs.md"), "States")):
+    for cells in parse_table_rows(get_section(read_document("architecture/run-lifecycle.md"), "States")):
         documented.append((set(find_code_spans(cells[0])), set(find_code_spans(cells[1]))))
     transitions = [
         (str(state), set(map(str, targets)))
@@ -198,6 +192,13 @@ def test_documented_states_match_transition_tables() -> None:
     assert sorted((state, sorted(targets)) for states, targets in documented for state in states) == sorted(
         (state, sorted(targets)) for state, targets in transitions
     )
+
+
+def test_state_diagram_matches_rollback_transitions() -> None:
+    section = get_section(read_document("architecture/run-lifecycle.md"), "States")
+    assert set(re.findall(r"^ +(\w+) --> (\w+)", section, re.MULTILINE)) == {
+        (str(state), str(target)) for state, targets in ROLLBACK_TRANSITIONS.items() for target in targets
+    }
 
 
 def test_declared_failpoints_match_those_in_use() -> None:
@@ -212,20 +213,20 @@ def test_declared_failpoints_match_those_in_use() -> None:
     assert used == set(FAILPOINT_NAMES)
 
 
-# --- write-a-playbook.md ---------------------------------------------------------------------------------------------
+# --- reference/playbooks.md ------------------------------------------------------------------------------------------
 
 
 def test_documented_placeholders_match_code() -> None:
     documented = {
         word
-        for cells in parse_table_rows(get_section(read_document("write-a-playbook.md"), "Placeholders"))
+        for cells in parse_table_rows(get_section(read_document("reference/playbooks.md"), "Placeholders"))
         for word in find_code_spans(cells[0])
     }
     assert documented == set(placeholders.PLACEHOLDER_TYPES)
 
 
 def test_documented_lint_codes_match_linter() -> None:
-    documented = get_section(read_document("write-a-playbook.md"), "What is found before it is published")
+    documented = get_section(read_document("reference/playbooks.md"), "Linter findings")
     lint_codes = {
         str(node.args[position].value)
         for name, tree in parse_modules().items()
@@ -238,12 +239,12 @@ def test_documented_lint_codes_match_linter() -> None:
 
 
 def test_documented_playbook_fields_match_schema() -> None:
-    text = read_document("write-a-playbook.md")
+    text = read_document("reference/playbooks.md")
     headings = (
-        "Fields of the playbook",
-        "Who must approve",
+        "Top-level fields",
+        "Approvals",
         "Steps",
-        "Inputs, messages, checklists",
+        "Inputs, messages and checklists",
     )
     documented = {
         word
@@ -273,10 +274,11 @@ def _find_nested_fields(text: str) -> set[str]:
     return {word.strip() for field_list in re.findall(r"`\{([^}]+)\}`", text) for word in field_list.split(",")}
 
 
-EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_document("write-a-playbook.md"), re.DOTALL)
+EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_document("reference/playbooks.md"), re.DOTALL)
+HOW_TO_EXAMPLES = re.findall(r"```yaml\n(.*?) *```", read_document("how-to/write-a-playbook.md"), re.DOTALL)
 
 
-@pytest.mark.parametrize("text", EXAMPLES, ids=["the least", "a fuller one"])
+@pytest.mark.parametrize("text", [*EXAMPLES, *HOW_TO_EXAMPLES], ids=["minimal", "full", "how-to"])
 def test_example_playbooks_parse(text: str) -> None:
     definition = parser.parse(text)
     assert definition.steps
@@ -297,31 +299,31 @@ def _iter_keys(node: object) -> Iterator[str]:
             yield from _iter_keys(child)
 
 
-# --- README and pictures ---------------------------------------------------------------------------------------------
+# --- code map and images ---------------------------------------------------------------------------------------------
 
 
-def test_readme_lists_every_app_in_import_layer_order() -> None:
+def test_code_map_lists_every_app_in_import_layer_order() -> None:
     documented = [
         find_code_spans(cells[0])[0]
-        for cells in parse_table_rows(get_section((ROOT / "README.md").read_text(), "The map of the house"))
+        for cells in parse_table_rows(get_section(read_document("architecture/index.md"), "Code map"))
     ]
     assert sorted(documented) == sorted(path.name for path in (ROOT / "apps").iterdir() if (path / "apps.py").exists())
     layers = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"][0]["layers"]
     depth = {name.removeprefix("apps."): index for index, layer in enumerate(layers) for name in layer.split(" | ")}
-    assert sorted(documented, key=lambda name: -depth[name]) == documented
+    assert sorted(documented, key=lambda name: depth[name]) == documented
 
 
-def test_entry_points_listed_in_readme_exist() -> None:
+def test_entry_points_listed_in_code_map_exist() -> None:
     functions = {
         node.name
         for tree in parse_modules().values()
         for node in list_nodes(tree)
         if isinstance(node, DEFINITION_NODES)
     }
-    readme = get_section((ROOT / "README.md").read_text(), "The map of the house")
+    code_map = get_section(read_document("architecture/index.md"), "Code map")
     entry_points = {
         word.removesuffix("()")
-        for cells in parse_table_rows(readme)
+        for cells in parse_table_rows(code_map)
         for word in find_code_spans(cells[2])
         if word != "lifecycle"
     }

@@ -1,4 +1,4 @@
-"""Checks docs/invariants.md against the Postgres catalogue, the migrations and the tests."""
+"""Checks docs/architecture/invariants.md against the Postgres catalogue, the migrations and the tests."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from django.db import connection
 
 from tests.conventions.sources import ROOT, find_code_spans, get_section, parse_table_rows, read_document
 
+DOCUMENT = "architecture/invariants.md"
 OBJECT_NAMES_SQL = """
 SELECT conname::text FROM pg_constraint WHERE connamespace = 'public'::regnamespace
 UNION SELECT tgname::text FROM pg_trigger WHERE NOT tgisinternal
@@ -21,18 +22,13 @@ TRIGGER_NAMES_SQL = "SELECT DISTINCT tgname::text FROM pg_trigger WHERE NOT tgis
 
 def read_invariants() -> list[list[str]]:
     """Return the ID, rule and mechanism of every documented invariant."""
-    return [
-        cells
-        for cells in parse_table_rows(get_section(read_document("invariants.md"), "The promises"))
-        if len(cells) == 3
-    ]
+    return [cells for cells in parse_table_rows(get_section(read_document(DOCUMENT), "Rules")) if len(cells) == 3]
 
 
 def read_invariant_tests() -> dict[str, list[str]]:
     """Map each invariant ID to the tests that cover it."""
     return {
-        cells[0]: find_code_spans(cells[1])
-        for cells in parse_table_rows(get_section(read_document("invariants.md"), "The tests"))
+        cells[0]: find_code_spans(cells[1]) for cells in parse_table_rows(get_section(read_document(DOCUMENT), "Tests"))
     }
 
 
@@ -53,7 +49,7 @@ def test_documented_mechanisms_exist_in_database(db: None) -> None:
 
 def test_every_database_trigger_is_documented(db: None) -> None:
     project_triggers = {name for name in fetch_names(TRIGGER_NAMES_SQL) if not name.startswith("pgtrigger")}
-    assert project_triggers - set(find_code_spans(read_document("invariants.md"))) == set()
+    assert project_triggers - set(find_code_spans(read_document(DOCUMENT))) == set()
 
 
 def test_documented_error_codes_match_migrations() -> None:
@@ -62,7 +58,7 @@ def test_documented_error_codes_match_migrations() -> None:
         for path in (ROOT / "apps").glob("*/migrations/*.py")
         for code in re.findall(r"ERRCODE = '(RG\d+)'", path.read_text())
     }
-    documented = {cells[0] for cells in parse_table_rows(get_section(read_document("invariants.md"), "The codes"))}
+    documented = {cells[0] for cells in parse_table_rows(get_section(read_document(DOCUMENT), "Error codes"))}
     assert documented == raised_codes
     assert set(re.findall(r"RG\d{3}", "".join(cells[2] for cells in read_invariants()))) == raised_codes
 

@@ -1,4 +1,4 @@
-"""Registration hooks are named `register_*`, called only from an app's `apps.py`, and listed in docs/index.md."""
+"""Registration hooks are named `register_*`, called only from `apps.py`, and listed in docs/architecture/index.md."""
 
 from __future__ import annotations
 
@@ -83,6 +83,6 @@ def _is_allowed_call(call: ast.Call) -> bool:
 
 
 def test_index_lists_every_hook_with_its_module() -> None:
-    rows = parse_table_rows(get_section(read_document("index.md"), "Registration hooks"))
+    rows = parse_table_rows(get_section(read_document("architecture/index.md"), "Registration hooks"))
     documented = [(name, find_code_spans(cells[1])[0]) for cells in rows for name in find_code_spans(cells[0])]
     assert sorted(documented) == sorted(find_hooks())

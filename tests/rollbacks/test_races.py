@@ -40,7 +40,7 @@ FEW_ROUNDS = 8
 RACER_COUNT = 8
 CONNECTION_PARAMS = ("dbname", "user", "password", "host", "port")
 
-# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/architecture/invariants.md.
 UNIQUE_VIOLATION = "23505"
 FROZEN = "RG001"
 STALE_FENCE = "RG002"

@@ -32,7 +32,7 @@ RACER_COUNT = 50
 TWO_APPROVER_RULE = {"all_of": ["founder", "client-success-lead"]}
 EVENT_DETAILS = {"title": "x", "role": "x", "note": "", "reason": "x"}
 
-# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/architecture/invariants.md.
 FOREIGN_KEY_VIOLATION = "23503"
 UNIQUE_VIOLATION = "23505"
 CHECK_VIOLATION = "23514"

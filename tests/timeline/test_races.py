@@ -31,7 +31,7 @@ ROUNDS = 12
 WRITER_COUNT = 8
 EVENTS_PER_WRITER = 20
 
-# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/invariants.md.
+# SQLSTATE codes. The RG codes are raised by triggers and listed in docs/architecture/invariants.md.
 FOREIGN_KEY_VIOLATION = "23503"
 IMMUTABLE = "RG011"
 CHANGE_WITHOUT_EVENT = "RG012"
