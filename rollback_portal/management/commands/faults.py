@@ -24,7 +24,7 @@ class Command(BaseCommand):
         self._import_campaign().add_arguments(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        sys.exit(self._import_campaign().perform(Namespace(**options)))
+        sys.exit(self._import_campaign().run_command(Namespace(**options)))
 
     def _import_campaign(self) -> Any:
         try:
