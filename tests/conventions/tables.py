@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable, Iterable
 from importlib import import_module
 from typing import Any
 
 from tests.conventions.sources import DOCS, ROOT
 
-TABLE_MARKERS = {"events.md": "events", "api.md": "operations"}
+DEPRECATED_COMMAND_RE = re.compile(r'help = "Deprecated\. Use `(\w+)`')
+DEPRECATED_ARGUMENT_RE = re.compile(r'\("([\w-]+)",.*"deprecated; use ([\w-]+)"')
 
 
 def build_events_table() -> str:
@@ -23,7 +25,7 @@ def build_events_table() -> str:
         for name, kind in sorted(EVENT_KINDS.items())
         if not name.startswith("test.")
     ]
-    return "\n".join(["| kind | sentence | who may read |", "|---|---|---|", *rows])
+    return "\n".join(["| Kind | Message | Visibility |", "|---|---|---|", *rows])
 
 
 def build_operations_table() -> str:
@@ -37,7 +39,72 @@ def build_operations_table() -> str:
         for path, methods in document["paths"].items()
         for method, operation in methods.items()
     ]
-    return "\n".join(["| method and path | what it does |", "|---|---|", *rows])
+    return "\n".join(["| Operation | Summary |", "|---|---|", *rows])
+
+
+def build_deprecated_api_paths_table() -> str:
+    """Return the table of deprecated API paths and their operation IDs."""
+    from rollback_portal.deprecated_urls import API_PATHS
+
+    rows = [
+        (f"`{path.old}`", f"`{path.new}`", ", ".join(f"`{old}` → `{new}`" for new, old in path.operation_ids.items()))
+        for path in API_PATHS
+    ]
+    return _format_table(("Deprecated", "Replacement", "Operation IDs"), rows)
+
+
+def build_deprecated_page_urls_table() -> str:
+    """Return the table of deprecated page URLs."""
+    from rollback_portal.deprecated_urls import PAGE_PATHS
+
+    return _format_table(("Deprecated", "Replacement"), [(f"`{path.old}`", f"`{path.new}`") for path in PAGE_PATHS])
+
+
+def build_deprecated_commands_table() -> str:
+    """Return the table of the commands, subcommands and options whose help text marks them as deprecated."""
+    paths = [*ROOT.glob("apps/*/management/commands/*.py"), *ROOT.glob("rollback_portal/management/commands/*.py")]
+    sources = {path.stem: path.read_text() for path in paths}
+    sources["faults"] = (ROOT / "tests/faults/__main__.py").read_text()
+    rows = []
+    for command, source in sorted(sources.items()):
+        rows += [(f"`{command}`", f"`{new}`") for new in DEPRECATED_COMMAND_RE.findall(source)]
+        rows += [(f"`{command} {old}`", f"`{command} {new}`") for old, new in DEPRECATED_ARGUMENT_RE.findall(source)]
+    return _format_table(("Deprecated", "Replacement"), rows)
+
+
+def build_deprecated_settings_table() -> str:
+    """Return the table of deprecated environment variables and retention rule names."""
+    from rollback_portal.environment import DEPRECATED_NAMES
+    from rollback_portal.retention import DEPRECATED_RULE_NAMES
+
+    rows = [(f"`{old}`", f"`{new}`", "Environment variable") for new, old in DEPRECATED_NAMES.items()]
+    rows += [(f"`{old}`", f"`{new}`", "Name in `RETENTION_DAYS`") for old, new in DEPRECATED_RULE_NAMES.items()]
+    return _format_table(("Deprecated", "Replacement", "Type"), rows)
+
+
+def build_deprecated_playbook_fields_table() -> str:
+    """Return the table of deprecated playbook fields."""
+    from apps.playbooks.file_format.field_names import STANDARD_NAMES
+
+    rows = [(f"`{old}`", f"`{new}`", scope) for scope, names in STANDARD_NAMES.items() for old, new in names.items()]
+    return _format_table(("Deprecated", "Replacement", "Field of"), rows)
+
+
+def _format_table(headers: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
+    header, *body = (f"| {' | '.join(cells)} |" for cells in (headers, *rows))
+    return "\n".join([header, "|---" * len(headers) + "|", *body])
+
+
+# Each table's document, marker and builder.
+GENERATED_TABLES: tuple[tuple[str, str, Callable[[], str]], ...] = (
+    ("reference/events.md", "events", build_events_table),
+    ("reference/api.md", "operations", build_operations_table),
+    ("reference/deprecations.md", "deprecated-api-paths", build_deprecated_api_paths_table),
+    ("reference/deprecations.md", "deprecated-page-urls", build_deprecated_page_urls_table),
+    ("reference/deprecations.md", "deprecated-commands", build_deprecated_commands_table),
+    ("reference/deprecations.md", "deprecated-settings", build_deprecated_settings_table),
+    ("reference/deprecations.md", "deprecated-playbook-fields", build_deprecated_playbook_fields_table),
+)
 
 
 def extract_table(text: str, mark: str) -> str:
@@ -48,14 +115,12 @@ def extract_table(text: str, mark: str) -> str:
 
 
 def write_tables() -> None:
-    """Write each table into its document."""
-    for name, mark in TABLE_MARKERS.items():
+    """Write each table into its document. Blank lines separate it from the markers, as MkDocs requires."""
+    for name, mark, build_table in GENERATED_TABLES:
         path = DOCS / name
-        text = path.read_text()
-        head, rest = text.split(f"<!-- {mark} -->\n", 1)
+        head, rest = path.read_text().split(f"<!-- {mark} -->\n", 1)
         foot = rest[rest.index("<!-- end -->") :]
-        table = {"events": build_events_table, "operations": build_operations_table}[mark]()
-        path.write_text(f"{head}<!-- {mark} -->\n{table}\n{foot}")
+        path.write_text(f"{head}<!-- {mark} -->\n\n{build_table()}\n\n{foot}")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs every command in docs/api.md, in order, against the API and the provider simulators."""
+"""Runs every command in docs/reference/api.md, in order, against the API and the provider simulators."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ __all__ = ["scenario"]
 
 JSON = "application/json"
 SCHEMA = omit_deprecated(api.get_openapi_schema())
-BLOCKS = re.findall(r"```sh\n(.*?)```", read_document("api.md"), re.DOTALL)
+BLOCKS = re.findall(r"```sh\n(.*?)```", read_document("reference/api.md"), re.DOTALL)
 FILES = {"@ROLLBACK.md": SEEDS["partpulse"].read_text()}
 ASSIGNMENT_RE = re.compile(r"^([A-Z_]+)=\$\((curl .*?)\s*\|\s*jq -r (\.[\w.]+)\)$", re.DOTALL)
 
@@ -136,7 +136,7 @@ def _create_tokens(scenario: Any) -> dict[str, str]:
 
 
 def test_documented_error_statuses_match_openapi() -> None:
-    documented = set(re.findall(r"^\| (4\d\d) \|", read_document("api.md"), re.MULTILINE))
+    documented = set(re.findall(r"^\| (4\d\d) \|", read_document("reference/api.md"), re.MULTILINE))
     error_statuses = {
         status
         for methods in SCHEMA["paths"].values()
@@ -149,4 +149,4 @@ def test_documented_error_statuses_match_openapi() -> None:
 
 @pytest.mark.parametrize("scope", ["read", "write", "approve", "admin"])
 def test_every_scope_is_documented(scope: str) -> None:
-    assert f"| `{scope}` |" in read_document("api.md")
+    assert f"| `{scope}` |" in read_document("reference/api.md")

@@ -116,6 +116,6 @@ def test_shipped_playbooks_round_trip() -> None:
 
 
 def test_guide_documents_every_field() -> None:
-    documented = {name.partition(":")[0] for name in find_code_spans(read_doc("write-a-playbook.md"))}
+    documented = {name.partition(":")[0] for name in find_code_spans(read_doc("reference/playbooks.md"))}
     fields = {name for name, field in json_schema()["properties"].items() if not field.get("deprecated")}
-    assert fields - documented == set(), "Document the new field in docs/write-a-playbook.md."
+    assert fields - documented == set(), "Document the new field in docs/reference/playbooks.md."

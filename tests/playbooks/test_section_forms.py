@@ -23,7 +23,7 @@ from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_sl
 from tests.playbooks.factories import RevisionFactory
 
 SECTIONS_URL = "/playbooks/portal-release-rollback/draft/sections"
-GUIDE = read_doc("write-a-playbook.md")
+GUIDE = read_doc("reference/playbooks.md")
 EXAMPLES = [
     MINIMAL_PLAYBOOK,
     FULL_PLAYBOOK,
