@@ -18,7 +18,7 @@ STYLESHEETS = (
 )
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (
-    *("words", "ticking", "relative-time", "count-down", "elapsed-time", "wall-clock", "time-bar", "local-times"),
+    *("formatting", "ticking", "relative-time", "count-down", "elapsed-time", "wall-clock", "time-bar", "local-times"),
     *("your-time", "own-time-zone", "live-stream", "live-indicator", "page-state", "announce", "keep-open", "log-tail"),
     *("copy-button", "theme-switch", "dialogs", "menus", "unsaved-guard", "shortcuts", "request-errors"),
     *("fold-on-phone", "passkeys", "step-order", "print-button", "sent-once", "keep-typing", "code-margin", "pick-one"),

@@ -106,7 +106,7 @@ TEMPLATES = [
                     ["rollback_portal.template_whitespace.Loader", "django.template.loaders.app_directories.Loader"],
                 )
             ],
-            "builtins": ["rollback_portal.templatetags.parts"],
+            "builtins": ["rollback_portal.templatetags.builtins"],
             "context_processors": [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",

@@ -16,7 +16,7 @@ class ServiceAccount:
 
     name: str
     organisation_id: UUID
-    rights: frozenset[str]
+    permission_codes: frozenset[str]
     pk: None = None
     active: bool = True
 

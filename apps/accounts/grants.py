@@ -59,7 +59,7 @@ def create_group(role: Role) -> Group:
 
 
 def sync_permissions(roles: Iterable[Role]) -> None:
-    """Add and delete group permissions so that they match `Role.rights` and the roles' `Grant` rows exactly."""
+    """Make the group permissions match `Role.permission_codes` and the roles' `Grant` rows exactly."""
     roles_by_group = {role.group_id: role for role in roles if role.group_id is not None}
     desired: dict[Any, set[ObjectPermission]] = {
         group_id: _get_organisation_permissions(role) for group_id, role in roles_by_group.items()

@@ -230,7 +230,7 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
     if request.path.startswith("/api/"):
         return error_to_problem(error)
     if request.headers.get("HX-Request") == "true":
-        response = render(request, "accounts/_refusal.html", {"error": error}, status=error.status)
+        response = render(request, "accounts/_error_banner.html", {"error": error}, status=error.status)
         response["HX-Retarget"], response["HX-Reswap"] = ".messages", "beforeend"
         return response
     template_status = error.status if error.status in ERROR_PAGE_STATUSES else 400

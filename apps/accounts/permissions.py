@@ -86,7 +86,7 @@ def may_in_any_scope(person: Actor, permission: str) -> PermissionResult:
 def get_permissions(person: Principal) -> frozenset[str]:
     """Return the organisation-wide permissions of a Person or service account."""
     if not isinstance(person, Person):
-        return frozenset(person.rights)
+        return frozenset(person.permission_codes)
     return _get_granted_permissions(person).get((ORGANISATION_LABEL, str(person.organisation_id)), frozenset())
 
 
@@ -120,15 +120,17 @@ def list_roles_with_permission(organisation_id: Any, permission: str, target: An
 
 def clear_permission_cache(person: Person) -> None:
     """Drop the permissions cached on the person. Call after their roles change."""
-    for cache_attribute in ("_rights", "_sight", "_roles"):
+    for cache_attribute in ("_permissions_cache", "_visibility_cache", "_roles"):
         person.__dict__.pop(cache_attribute, None)
 
 
 def _get_granted_permissions(person: Person) -> PermissionsByObject:
     """Return all permissions of the person's roles, cached on the instance for the duration of the request."""
-    if "_rights" not in person.__dict__:
-        person.__dict__["_rights"] = _load_permissions(person) if person.user_id is not None and person.active else {}
-    return person.__dict__["_rights"]
+    if "_permissions_cache" not in person.__dict__:
+        person.__dict__["_permissions_cache"] = (
+            _load_permissions(person) if person.user_id is not None and person.active else {}
+        )
+    return person.__dict__["_permissions_cache"]
 
 
 def _load_permissions(person: Person) -> PermissionsByObject:
@@ -148,7 +150,9 @@ def _get_organisation_id(target: Any) -> Any:
 def _build_denial_reason(person: Principal, permission: str, action_label: str, scope: Scope) -> str:
     """Describe the missing permission and whom to ask. Names are hidden from people without SEE_INTERNAL."""
     permission_sets = (
-        _get_granted_permissions(person).values() if isinstance(person, Person) else [frozenset(person.rights)]
+        _get_granted_permissions(person).values()
+        if isinstance(person, Person)
+        else [frozenset(person.permission_codes)]
     )
     if not any(SEE_INTERNAL in permissions for permissions in permission_sets):
         return f"You do not have permission to {action_label}. Ask an administrator."

@@ -65,7 +65,7 @@ def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
         return FULL_VISIBILITY
     if not isinstance(person, Person):
         return Visibility()
-    cache = person.__dict__.setdefault("_sight", {})
+    cache = person.__dict__.setdefault("_visibility_cache", {})
     if permission not in cache:
         services, environments = (
             frozenset(UUID(scope_id) for scope_id in scope_ids)

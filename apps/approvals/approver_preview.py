@@ -98,13 +98,13 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         otherwise=query.procedure.get_policy(query.severity) if query.procedure else None,
     )
     pool = _CandidatePool(organisation, policy_decision, query.environment or organisation)
-    slot_roles = expand_slots(policy_decision.demand)
+    slot_roles = expand_slots(policy_decision.required_approvers)
     eligible_ids = [pool.list_eligible_ids(roles) for roles in slot_roles]
     unfillable_indexes = set(find_unfillable_slots(eligible_ids))
     slots = tuple(
         _build_slot_preview(index, roles, pool, index in unfillable_indexes) for index, roles in enumerate(slot_roles)
     )
-    acknowledgers = pool.list_holders(policy_decision.told_after)
+    acknowledgers = pool.list_holders(policy_decision.acknowledgement_roles)
     return ApproverPreview(
         policy_decision=policy_decision,
         slots=slots,
@@ -133,9 +133,11 @@ class _CandidatePool:
 
     def __init__(self, organisation: Organisation, policy_decision: PolicyDecision, scope: Any) -> None:
         self.names_by_role = get_role_names(organisation.pk)
-        self.permission, self.scope = policy_decision.right, scope
+        self.permission, self.scope = policy_decision.required_permission, scope
         relevant_roles = {
-            role for roles in (*expand_slots(policy_decision.demand), policy_decision.told_after) for role in roles
+            role
+            for roles in (*expand_slots(policy_decision.required_approvers), policy_decision.acknowledgement_roles)
+            for role in roles
         }
         active_people = (
             Person.objects.filter(organisation=organisation, active=True).select_related("user").order_by("name")
@@ -202,7 +204,7 @@ class _CandidatePool:
                 f"After {level['minutes']} minutes: "
                 f"{join_names([self.names_by_role.get(role, role) for role in level['roles']], 'or')}"
             )
-            for level in policy_decision.ladder
+            for level in policy_decision.escalation_policy
         )
 
     def _get_denial_reason(self, person: Person) -> str:

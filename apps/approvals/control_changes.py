@@ -65,7 +65,7 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
         roles = [scoped_grant.role.slug] if scoped_grant else _list_role_slugs_with(by.organisation_id, permission)
         fallback_policy = SubjectPolicy(POLICY_NAME, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
         policy_decision = evaluate_policy(
-            by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, right=permission
+            by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, required_permission=permission
         )
         scope_fields: dict[str, Any] = (
             {"service": scoped_grant.service, "environment": scoped_grant.environment} if scoped_grant else {}
@@ -79,7 +79,7 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
             content=content,
             rule_reason=change.detail[:300],
             causes=change.involved_people,
-            **{**policy_decision.as_request_kwargs(), "right": permission},
+            **{**policy_decision.as_request_kwargs(), "required_permission": permission},
             **scope_fields,
         )
         store_change(approval_request, change.action, content["arguments"])

@@ -139,7 +139,7 @@ class Vote(OrganisationRow):
     )  # empty: by the voter
 
     objects = ActiveVoteManager()
-    ever = models.Manager["Vote"]()
+    all_objects = models.Manager["Vote"]()
 
     class Meta:
         constraints = [

@@ -94,7 +94,7 @@ def _lock_requests_nowait(request_ids: set[Any]) -> None:
 
 def _is_outdated(approval_request: ApprovalRequest) -> bool:
     decision_inputs = approval_request.rule["decided_by"]
-    fallback_policy = SubjectPolicy(**decision_inputs["own"]) if decision_inputs["own"] else None
+    fallback_policy = SubjectPolicy.from_json(decision_inputs["own"]) if decision_inputs["own"] else None
     current_decision = evaluate_situation(
         approval_request.organisation_id, Situation.from_json(decision_inputs["situation"]), fallback_policy
     )

@@ -91,22 +91,22 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     slots = list(approval_request.vote_source.slots.all())
     names_by_role = get_role_names(approval_request.organisation_id)
     return {
-        "question": approval_request,
+        "approval_request": approval_request,
         "names": names_by_role,
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
-        "agreed": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
+        "approval_count": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
         "needed": len(slots),
         "all_needed": "both required" if len(slots) == 2 else "all required" if len(slots) > 2 else "",
-        "asker": approval_request.requester,
+        "requester": approval_request.requester,
         "mark": STATE_BADGES.get(approval_request.state, approval_request.state),
-        "standing_by": any(slot.substitutes for slot in slots),
+        "has_substitutes": any(slot.substitutes for slot in slots),
         "rule": approval_request.rule.get("because", ""),
         "involved": involvement.format_involvement(approval_request),
-        "ladder": list_escalation_levels(approval_request, names_by_role),
-        "debts": list_acknowledgements(approval_request, names_by_role),
-        "alone": approval_request.break_glass,
-        "beforehand": approval_request.pre_approval,
-        "unreached": find_unreachable(approval_request) if approval_request.state == "open" and slots else None,
+        "escalation_levels": list_escalation_levels(approval_request, names_by_role),
+        "acknowledgements": list_acknowledgements(approval_request, names_by_role),
+        "break_glass": approval_request.break_glass,
+        "pre_approval": approval_request.pre_approval,
+        "unreachable": find_unreachable(approval_request) if approval_request.state == "open" and slots else None,
     }
 
 

@@ -127,7 +127,7 @@ def _grant_restore_approval(people: Mapping[str, Person]) -> None:
     if role_slug := next((slug for slug in CTO_FALLBACK_ROLES if slug in people and "cto" not in people), ""):
         role = people[role_slug].roles.get()
         permissions = [*role.permission_codes, APPROVE_RESTORES]
-        changes.change_role(role, name=role.name, duties=role.duties, rights=permissions, by=SYSTEM)
+        changes.change_role(role, name=role.name, duties=role.duties, permission_codes=permissions, by=SYSTEM)
 
 
 def _create_production(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> Environment:
@@ -225,7 +225,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
         started_at=started_at,
         externally_visible=True,
         affected_users_percent=65,
-        parts=list(
+        components=list(
             ServiceComponent.objects.filter(
                 service=environment.service, name__in=TEAM_PROFILES["motion-mavericks"].affected_components
             )

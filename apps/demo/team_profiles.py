@@ -23,7 +23,7 @@ def apply_profile(organisation: Organisation, environment: Environment, people: 
     profile = TEAM_PROFILES[organisation.slug]
     dependencies = [service_description.parse_dependency(line, {}) for line in profile.dependencies]
     service_description.change_service(
-        environment.service, by=SYSTEM, parts=profile.components, dependencies=dependencies
+        environment.service, by=SYSTEM, components=profile.components, dependencies=dependencies
     )
     for severity, (name, meaning, minutes) in profile.severities.items():
         terms.define_severity(
@@ -31,7 +31,7 @@ def apply_profile(organisation: Organisation, environment: Environment, people: 
         )
     if profile.clients:
         terms.set_clients(organisation, by=SYSTEM, names=profile.clients)
-    working_days.set_calendar(organisation, by=SYSTEM, region=profile.region, closed=[], worked=[])
+    working_days.set_calendar(organisation, by=SYSTEM, region=profile.region, closed=[], extra_working_days=[])
     _create_rotations(organisation, profile, people)
     _create_release_window(environment)
     if profile.staging_reason:

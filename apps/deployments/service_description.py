@@ -76,10 +76,10 @@ def change_service(
     description: str | None = None,
     rto_minutes: int | None = None,
     audience: str | None = None,
-    parts: Sequence[str] | None = None,
+    components: Sequence[str] | None = None,
     dependencies: Iterable[DependencySpec] | None = None,
 ) -> Service:
-    """Update the given fields and leave the rest. `parts` and `dependencies` replace the whole ordered lists.
+    """Update the given fields and leave the rest. `components` and `dependencies` replace the whole ordered lists.
 
     Raises ForbiddenError or InvalidInputError.
     """
@@ -98,7 +98,7 @@ def change_service(
         setattr(service, field, new_values[field])
     service.save(update_fields=changed_fields)
     changes = [FIELD_LABELS[field] for field in changed_fields]
-    if parts is not None and _set_components(service, validation.clean_string_list(parts, "parts")):
+    if components is not None and _set_components(service, validation.clean_string_list(components, "parts")):
         changes.append(f"components: {', '.join(str(part) for part in list_components(service)) or 'none'}")
     if dependencies is not None and _set_dependencies(service, list(dependencies), by):
         changes.append("dependencies")

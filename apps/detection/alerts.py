@@ -17,8 +17,8 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection import events
-from apps.detection.alarms import lock_environment, raise_alarm
 from apps.detection.alert_rules import find_best_match
+from apps.detection.detections import lock_environment, record_detection
 from apps.detection.models import Alert, AlertRule
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
@@ -107,19 +107,19 @@ class _Batch:
         """Declare or join incidents, write the alerts and record the timeline entries."""
         self._save_timestamps()  # first, because only one row per key may be open
         for environment, started in self.started.items():
-            self._raise_alarm(environment, started)
+            self._record_detection(environment, started)
         Alert.objects.bulk_create(self.new_rows, batch_size=INSERT_BATCH_SIZE)
         for (_, reason), late in self.late.items():
             self._record(events.ALERT_LATE, self.stored[late[0].key], late[0].title, len(late), because=reason)
         for rows in self.ended.values():
             self._record(events.ALERT_RESOLVED, rows[0], rows[0].title, len(rows))
 
-    def _raise_alarm(self, environment: Environment, started: list[tuple[alerts.Alert, AlertRule]]) -> None:
+    def _record_detection(self, environment: Environment, started: list[tuple[alerts.Alert, AlertRule]]) -> None:
         """Raise one alarm for all new alerts of an environment. The most severe, then the oldest, describes it."""
         now = timezone.now()
         started.sort(key=lambda pair: (pair[1].severity, not pair[1].externally_visible, pair[0].began_at or now))
         worst_alert, worst_rule = started[0]
-        incident = raise_alarm(
+        incident = record_detection(
             environment,
             title=worst_alert.title,
             description=f"{self.connection.name}: {worst_alert.title}",

@@ -213,8 +213,8 @@ def create_user_report(request: Request, body: NewUserReport) -> Status:
 def list_alerts(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Newest first. `right` is true for a real problem, false for a false positive, and null until reviewed."""
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
-    alarms = filter_visible_to(IncidentDetection.objects.select_related("incident"), request.actor)
-    return rest_api.paginate(request, alarms, order="-raised_at", render=_serialize_alarm)
+    detections = filter_visible_to(IncidentDetection.objects.select_related("incident"), request.actor)
+    return rest_api.paginate(request, detections, order="-raised_at", render=_serialize_detection)
 
 
 @router.post(
@@ -226,7 +226,7 @@ def classify_alert(request: Request, id: str, body: Verdict) -> Status:
     rest_api.require_scope(request, rest_api.WRITE)
     person, incident = rest_api.require_person(request), rest_api.get_or_404(Incident, request, pk=id)
     may(person, SEE_INTERNAL, incident).raise_if_denied()
-    return Status(201, _serialize_alarm(verdicts.set_verdict(incident, by=person, is_real=body.right)))
+    return Status(201, _serialize_detection(verdicts.set_verdict(incident, by=person, is_real=body.right)))
 
 
 def _resolve_environment(request: Request, body: Placed) -> Environment:
@@ -267,11 +267,11 @@ def _serialize_report(report: UserReport) -> dict[str, Any]:
     }
 
 
-def _serialize_alarm(alarm: IncidentDetection) -> dict[str, Any]:
+def _serialize_detection(detection: IncidentDetection) -> dict[str, Any]:
     return {
-        "incident": str(alarm.incident_id),
-        "told": alarm.description,
-        "severity": alarm.severity,
-        "raised_at": alarm.raised_at,
-        "right": alarm.confirmed,
+        "incident": str(detection.incident_id),
+        "told": detection.description,
+        "severity": detection.severity,
+        "raised_at": detection.raised_at,
+        "right": detection.confirmed,
     }

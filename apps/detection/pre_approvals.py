@@ -255,6 +255,6 @@ def _build_request_options(policy_decision: PolicyDecision) -> dict[str, Any]:
         **policy_decision.as_request_kwargs(),
         "due_minutes": None,
         "expires_minutes": ttl_minutes,
-        "ladder": (),
-        "told_after": (),
+        "escalation_policy": (),
+        "acknowledgement_roles": (),
     }

@@ -25,7 +25,7 @@ from apps.playbooks.views.presenters import describe_trigger
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import PermissionResult
 
-MAX_RECENT_ALARMS = 10
+MAX_RECENT_DETECTIONS = 10
 
 
 @dataclass(frozen=True)
@@ -104,10 +104,10 @@ def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
     return rules.select_related("connection", "environment__service")
 
 
-def list_recent_alarms(person: Person) -> list[IncidentDetection]:
+def list_recent_detections(person: Person) -> list[IncidentDetection]:
     """Return the latest alarms with their verdicts."""
-    alarms = filter_visible_to(IncidentDetection.objects.select_related("incident__service", "reviewed_by"), person)
-    return list(alarms.order_by("-raised_at")[:MAX_RECENT_ALARMS])
+    detections = filter_visible_to(IncidentDetection.objects.select_related("incident__service", "reviewed_by"), person)
+    return list(detections.order_by("-raised_at")[:MAX_RECENT_DETECTIONS])
 
 
 def as_json(summary: WatchSummary) -> dict[str, Any]:

@@ -16,7 +16,7 @@ from apps.deployments.models import Environment
 from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.detection import conflict_of_interest, events, pre_approvals
-from apps.detection.alarms import raise_alarm
+from apps.detection.detections import record_detection
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
@@ -43,7 +43,7 @@ def handle_met_trigger(
         return None
     duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
     description = f"{trigger.text or describe_trigger(trigger)}. {trigger_state.text}{duration_note}"
-    incident = raise_alarm(
+    incident = record_detection(
         environment,
         title=trigger.text or trigger_state.text,
         description=description,

@@ -40,22 +40,22 @@ class VerdictCounts:
 def set_verdict(incident: Incident, *, by: Person, is_real: bool) -> IncidentDetection:
     """Record whether an incident's alarm was real, replacing any earlier verdict. Idempotent."""
     may_lead(by, incident).raise_if_denied()
-    alarm = IncidentDetection.objects.select_for_update().filter(incident=incident).first()
-    if alarm is None:
+    detection = IncidentDetection.objects.select_for_update().filter(incident=incident).first()
+    if detection is None:
         raise NotFoundError("No alert found for this incident.")
-    if alarm.confirmed is not is_real:
-        alarm.confirmed, alarm.reviewed_by_id, alarm.reviewed_at = is_real, by.pk, timezone.now()
-        alarm.save(update_fields=["confirmed", "reviewed_by", "reviewed_at"])
-        record_event(events.ALARM_REVIEWED, alarm, by=by, incident=incident, verdict=VERDICT_LABELS[is_real])
-    return alarm
+    if detection.confirmed is not is_real:
+        detection.confirmed, detection.reviewed_by_id, detection.reviewed_at = is_real, by.pk, timezone.now()
+        detection.save(update_fields=["confirmed", "reviewed_by", "reviewed_at"])
+        record_event(events.ALARM_REVIEWED, detection, by=by, incident=incident, verdict=VERDICT_LABELS[is_real])
+    return detection
 
 
 def count_verdicts(organisation_id: Any, since: datetime, until: datetime) -> VerdictCounts:
     """Count the verdicts of the alarms raised in a period. One query."""
-    alarms = IncidentDetection.objects.filter(
+    detections = IncidentDetection.objects.filter(
         organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until
     )
-    counts = alarms.aggregate(
+    counts = detections.aggregate(
         real_alarms=Count("pk", filter=Q(confirmed=True)),
         false_alarms=Count("pk", filter=Q(confirmed=False)),
         unreviewed=Count("pk", filter=Q(confirmed=None)),

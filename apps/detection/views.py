@@ -93,7 +93,7 @@ def current_readings(request: Request, pk: UUID) -> HttpResponse:
     may(request.person, SEE_INTERNAL, rollback.environment).raise_if_denied()
     watch = Watch.objects.select_related("playbook__published").filter(proposals__rollback=rollback).first()
     triggers = signals_page.summarise_triggers(watch) if watch else []
-    return render(request, "detection/_measured_now.html", {"triggers": triggers})
+    return render(request, "detection/_trigger_readings.html", {"triggers": triggers})
 
 
 @require_POST
@@ -169,7 +169,7 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
     context: dict[str, Any] = {
         "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
         "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
-        "alerts": signals_page.list_recent_alarms(request.person),
+        "alerts": signals_page.list_recent_detections(request.person),
         "watch_form": WatchForm(person=request.person),
         "rule_form": AlertRuleForm(person=request.person),
         "report_form": UserReportForm(person=request.person),
@@ -180,7 +180,7 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
         "may_administer": may(request.person, ADMINISTER),
         **bound_forms,
     }
-    return render(request, "detection/signals.html", context, status=422 if bound_forms else 200)
+    return render(request, "detection/automatic_rollbacks.html", context, status=422 if bound_forms else 200)
 
 
 def _get_watch_or_404(request: Request, pk: UUID) -> Watch:

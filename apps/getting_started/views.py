@@ -51,7 +51,7 @@ def discover_resources(request: Request) -> HttpResponse:
     if form.is_valid():
         form.discover()
     if request.headers.get("HX-Request") == "true":
-        return render(request, "getting_started/_places.html", {"form": form, "role": role})
+        return render(request, "getting_started/_resources.html", {"form": form, "role": role})
     if form.resources:
         messages.info(
             request, "Select a resource and enter the token again. The token is not stored until you connect."

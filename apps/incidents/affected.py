@@ -28,7 +28,7 @@ def mark_affected(
     incident: Incident,
     *,
     by: Actor,
-    parts: Sequence[ServiceComponent] | None = None,
+    components: Sequence[ServiceComponent] | None = None,
     clients: Sequence[Client] | None = None,
 ) -> Incident:
     """Replace the lists of affected components and clients. A list that is None is left unchanged.
@@ -37,12 +37,12 @@ def mark_affected(
     """
     incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
     may_lead(by, incident).raise_if_denied()
-    if any(component.service_id != incident.service_id for component in parts or ()):
+    if any(component.service_id != incident.service_id for component in components or ()):
         raise InvalidInputError(
             "The component belongs to a different service.", field="parts", code="unknown_reference"
         )
-    if parts is not None and _replace_marks(incident, "component", parts):
-        names = ", ".join(component.name for component in parts) or "none specified"
+    if components is not None and _replace_marks(incident, "component", components):
+        names = ", ".join(component.name for component in components) or "none specified"
         record_event(events.COMPONENTS_MARKED, incident, by=by, incident=incident, parts=names)
     if clients is not None and _replace_marks(incident, "client", clients):
         names = ", ".join(client.name for client in clients) or "none specified"

@@ -40,13 +40,13 @@ def declare(
     affected_users_percent: float | None = None,
     detected: bool = False,
     privacy_at_risk: bool = False,
-    parts: Sequence[ServiceComponent] = (),
+    components: Sequence[ServiceComponent] = (),
     clients: Sequence[Client] = (),
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
     `started_at` defaults to now. `detected` means that a signal declared it; an environment can have only one such open
-    incident. `parts` and `clients` are what it affects. Raises `ForbiddenError` or `InvalidInputError`.
+    incident. `components` and `clients` are what it affects. Raises `ForbiddenError` or `InvalidInputError`.
     """
     may_declare(by, environment).raise_if_denied()
     _validate_service_and_environment(organisation, service, environment)
@@ -67,8 +67,8 @@ def declare(
         detected=detected,
     )
     record_event(events.DECLARED, incident, by=by, incident=incident, severity=incident.severity, title=incident.title)
-    if parts or clients:
-        mark_affected(incident, by=by, parts=parts, clients=clients)
+    if components or clients:
+        mark_affected(incident, by=by, components=components, clients=clients)
     return incident
 
 

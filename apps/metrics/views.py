@@ -40,7 +40,7 @@ def metric_list(request: Request) -> HttpResponse:
         "filter_query": update_query_string(request, find="", page=""),
         "may_set_targets": metric_targets.may_set_targets(request.person),
     }
-    return render(request, "figures/figures.html", context)
+    return render(request, "metrics/list.html", context)
 
 
 @require_GET
@@ -70,7 +70,7 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
         "missed_cases_url": update_query_string(request, missing=1, after=""),
         "filter_query": update_query_string(request, missing="", after=""),
     }
-    return render(request, "figures/measure.html", context)
+    return render(request, "metrics/detail.html", context)
 
 
 @require_http_methods(["GET", "POST"])
@@ -86,7 +86,7 @@ def edit_targets(request: Request) -> HttpResponse:
         else:
             messages.success(request, "Targets saved.")
             return redirect("figures:figures")
-    return render(request, "figures/targets.html", {"form": form}, status=422 if form.errors else 200)
+    return render(request, "metrics/targets.html", {"form": form}, status=422 if form.errors else 200)
 
 
 def _search_groups(request: Request, metrics_report: Report, grouping: str) -> ListPage:

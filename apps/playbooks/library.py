@@ -74,7 +74,7 @@ def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ())
         get_installed_catalogue(),
         people_roles=frozenset(holders),
         context=OrganisationContext(
-            holders=holders, playbooks=definitions, stale=tuple(stale), rights=role_permissions
+            holders=holders, playbooks=definitions, stale=tuple(stale), permissions_by_role=role_permissions
         ),
     )
 

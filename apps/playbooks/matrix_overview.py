@@ -114,7 +114,7 @@ def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -
     role_labels = get_role_names(organisation.pk)
     policy_decisions = evaluate_situations(organisation.pk, situations)
     descriptions = {
-        row: describe_requirement(policy_decision.demand, role_labels)
+        row: describe_requirement(policy_decision.required_approvers, role_labels)
         for row, policy_decision in zip(rollback_rows, policy_decisions, strict=True)
     }
     return {row: descriptions.get(row, "") for row in rows}

@@ -48,7 +48,9 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
         return None
     if get_open_requests(revision).exists():
         raise ApplicationError("An approval request for this revision is already pending.", code="already_asked")
-    require_other_approver(playbook.organisation_id, policy_decision.demand, by=by, advice=SECOND_PERSON_ADVICE)
+    require_other_approver(
+        playbook.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_PERSON_ADVICE
+    )
     approval_request = lifecycle.request_approval(
         organisation=playbook.organisation,
         kind=APPROVAL_KIND,
@@ -84,7 +86,7 @@ def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by:
         kind=APPROVAL_KIND,
         procedure=playbook.slug,
         otherwise=default_rule,
-        right=SEE_INTERNAL,
+        required_permission=SEE_INTERNAL,
     )
 
 

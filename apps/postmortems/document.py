@@ -19,20 +19,20 @@ HEADING_DEMOTION = {"#": "##"}  # prefix to add, by a line's first character
 METRICS_TABLE_HEADER = ("| Metric | Actual | Target |", "|---|---|---|")
 
 
-def export_markdown(incident: Incident, wording: PostmortemRevision) -> str:
+def export_markdown(incident: Incident, revision: PostmortemRevision) -> str:
     """Return the document with HTML escaped, so that it is safe in external Markdown renderers."""
-    return escape_html(render_document(incident, wording))
+    return escape_html(render_document(incident, revision))
 
 
-def render_document(incident: Incident, wording: PostmortemRevision) -> str:
+def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     """Render a revision with its timeline, and the incident's current metrics and action items."""
     parts = [f"# {incident.reference} post-mortem: {_collapse_whitespace(incident.title)}"]
     parts += [
         f"## {title}\n\n{_demote_headings(text)}"
         for name, title in SECTION_TITLES.items()
-        if (text := getattr(wording, name))
+        if (text := getattr(revision, name))
     ]
-    if events := timeline_selection.get_selected(incident, wording.event_seqs):
+    if events := timeline_selection.get_selected(incident, revision.event_seqs):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
     parts.append(
         "## Metrics\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])

@@ -43,10 +43,10 @@ def list_tasks(incident: Incident) -> list[Task]:
     queryset = Item.objects.filter(checklist__incident=incident, checklist__title__in=CHECKLIST_TITLES)
     items = list(queryset.select_related("owner").order_by("position"))
     item_ids_by_key = {get_issue_key(item): item.pk for item in items}
-    notices = Notification.objects.filter(
+    notifications = Notification.objects.filter(
         organisation_id=incident.organisation_id, reason__in=item_ids_by_key
     ).select_related("connection")
-    issues = {item_ids_by_key[notice.reason]: notice for notice in notices} if items else {}
+    issues = {item_ids_by_key[notification.reason]: notification for notification in notifications} if items else {}
     return [Task(item, issues.get(item.pk)) for item in items]
 
 

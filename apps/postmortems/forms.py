@@ -38,9 +38,9 @@ class RevisionForm(forms.Form):
     based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
-    def __init__(self, data: Any, *, wording: PostmortemRevision, numbers: list[int]) -> None:
-        current_values = {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
-        super().__init__(data, initial={**current_values, "based_on": wording.number})
+    def __init__(self, data: Any, *, revision: PostmortemRevision, numbers: list[int]) -> None:
+        current_values = {name: getattr(revision, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
+        super().__init__(data, initial={**current_values, "based_on": revision.number})
         for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(

@@ -71,7 +71,7 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     changed_fields = [name for name in edits if edits[name] != getattr(latest, name)]
     if not changed_fields:
         return latest
-    wording = _create_revision(postmortem, latest.number + 1, by, {**_get_content(latest), **edits})
+    revision = _create_revision(postmortem, latest.number + 1, by, {**_get_content(latest), **edits})
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer, postmortem.reviewed_at, postmortem.published_at = None, None, None
@@ -82,10 +82,10 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
         postmortem,
         by=by,
         incident=postmortem.incident_id,
-        number=wording.number,
+        number=revision.number,
         what=changed_titles,
     )
-    return wording
+    return revision
 
 
 @transaction.atomic
@@ -161,8 +161,8 @@ def _create_revision(postmortem: Postmortem, number: int, by: Person, content: M
     )
 
 
-def _get_content(wording: PostmortemRevision) -> dict[str, Any]:
-    return {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
+def _get_content(revision: PostmortemRevision) -> dict[str, Any]:
+    return {name: getattr(revision, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
 
 
 def _get_section_title(name: str) -> str:

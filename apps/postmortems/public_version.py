@@ -27,14 +27,14 @@ MIN_NAME_PART_LENGTH = 3  # shorter parts are often ordinary words
 
 
 def render_public_document(
-    incident: Incident, wording: PostmortemRevision, sections: Iterable[str] = DEFAULT_SECTIONS
+    incident: Incident, revision: PostmortemRevision, sections: Iterable[str] = DEFAULT_SECTIONS
 ) -> str:
     """Render the given sections as Markdown. Confidential text is visibly replaced, not silently removed.
 
     Redaction is best effort, so the result must be reviewed before it is shared.
     """
     selected = set(sections)
-    texts = {name: getattr(wording, name) for name in SECTION_TITLES if name in selected}
+    texts = {name: getattr(revision, name) for name in SECTION_TITLES if name in selected}
     if TIMELINE_SECTION in selected:
         texts[TIMELINE_SECTION] = "\n".join(_build_public_timeline(incident))
     parts = [f"# {incident.title}", *(f"## {SECTIONS[name]}\n\n{text}" for name, text in texts.items() if text)]

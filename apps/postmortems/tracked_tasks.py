@@ -37,45 +37,45 @@ def handle_webhook(sender: Any, *, connection: Connection, payload: Mapping[str,
     config = ConnectionConfig(connection.base_url, connection.settings, {}, connection.name)
     for issue_status in tracker.standings_told(config, payload):
         if issue_status.closed:
-            for item, notice in _iter_open_tasks(connection):
-                if tracker.issue_at(config, notice.external_url) == issue_status.name:
-                    _close_task(item, notice, issue_status)
+            for item, notification in _iter_open_tasks(connection):
+                if tracker.issue_at(config, notification.external_url) == issue_status.name:
+                    _close_task(item, notification, issue_status)
 
 
 def poll_due_issues() -> int:
     """Poll the issues of open tasks that were not polled recently. Return the number of tasks closed."""
     closed_count, poll_count = 0, 0
-    for item, notice in _iter_open_tasks():
-        tracker = _get_tracking_provider(notice.required_connection)
+    for item, notification in _iter_open_tasks():
+        tracker = _get_tracking_provider(notification.required_connection)
         if poll_count == MAX_POLLS_PER_ROUND:
             break
-        if tracker is None or not attempt_counter.claim_first(f"issue:{notice.pk}", POLL_INTERVAL):
+        if tracker is None or not attempt_counter.claim_first(f"issue:{notification.pk}", POLL_INTERVAL):
             continue  # already polled by another worker
         poll_count += 1
-        closed_count += _poll_issue(tracker, item, notice)
+        closed_count += _poll_issue(tracker, item, notification)
     return closed_count
 
 
-def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notification) -> bool:
+def _poll_issue(tracker: SupportsIssueTracking, item: Item, notification: Notification) -> bool:
     """Close the task if its issue is closed. An unreadable issue is retried in a later round."""
     try:
-        config = credentials.load_config(notice.required_connection)
-        issue_name = tracker.issue_at(config, notice.external_url)
+        config = credentials.load_config(notification.required_connection)
+        issue_name = tracker.issue_at(config, notification.external_url)
         issue_status = tracker.standing(config, issue_name) if issue_name else None
     except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         logger.info("Could not fetch the tracker issue for an action item: %s", error)
         return False
-    return issue_status is not None and issue_status.closed and _close_task(item, notice, issue_status)
+    return issue_status is not None and issue_status.closed and _close_task(item, notification, issue_status)
 
 
-def _close_task(item: Item, notice: Notification, issue_status: IssueStatus) -> bool:
+def _close_task(item: Item, notification: Notification, issue_status: IssueStatus) -> bool:
     return checklists.close_from_tracker(
         item,
         result=DONE if issue_status.done else NOT_APPLICABLE,
         closed_at=issue_status.closed_at,
-        source=notice.required_connection.name,
+        source=notification.required_connection.name,
         status=issue_status.status,
-        url=notice.external_url,
+        url=notification.external_url,
     )
 
 
@@ -85,10 +85,12 @@ def _iter_open_tasks(connection: Connection | None = None) -> Iterator[tuple[Ite
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     open_items = {get_issue_key(item): item for item in items}
-    notices = Notification.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
-    notices = notices.filter(connection=connection) if connection else notices.exclude(connection=None)
-    for notice in notices.select_related("connection").order_by("created_at"):
-        yield open_items[notice.reason], notice
+    notifications = Notification.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
+    notifications = (
+        notifications.filter(connection=connection) if connection else notifications.exclude(connection=None)
+    )
+    for notification in notifications.select_related("connection").order_by("created_at"):
+        yield open_items[notification.reason], notification
 
 
 def _get_tracking_provider(connection: Connection) -> SupportsIssueTracking | None:

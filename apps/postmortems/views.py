@@ -66,7 +66,7 @@ def postmortem_detail(request: Request, pk: UUID) -> HttpResponse:
     }
     postmortem = Postmortem.objects.filter(incident=incident).select_related("reviewer").first()
     if postmortem is None:
-        return render(request, "postmortems/none.html", context)
+        return render(request, "postmortems/not_started.html", context)
     return render(
         request, "postmortems/postmortem.html", {**context, **_build_detail_context(request, incident, postmortem)}
     )
@@ -88,7 +88,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
     postmortem = _get_postmortem(incident)
     events = timeline_selection.list_candidates(incident)
     form = RevisionForm(
-        request.POST or None, wording=postmortem.latest_revision, numbers=[event.seq or 0 for event in events]
+        request.POST or None, revision=postmortem.latest_revision, numbers=[event.seq or 0 for event in events]
     )
     missing_causes = [
         cause
@@ -145,7 +145,7 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
         "parts": parse_printed_playbook(text),
         "file_url": f"?{query_string}",
     }
-    return render(request, "postmortems/outside.html", {**context, "strip": build_header_context(incident)})
+    return render(request, "postmortems/public.html", {**context, "strip": build_header_context(incident)})
 
 
 @require_GET
@@ -209,12 +209,12 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
 
 def _build_detail_context(request: Request, incident: Incident, postmortem: Postmortem) -> dict[str, Any]:
     """Return the detail page's context: the rendered revision, the history, the tasks and the forms."""
-    wording, latest = _get_requested_revision(request, postmortem), postmortem.latest_revision
+    revision, latest = _get_requested_revision(request, postmortem), postmortem.latest_revision
     return {
         "postmortem": postmortem,
-        "revision": wording,
-        "is_old_revision": wording.number != latest.number,
-        "parts": parse_printed_playbook(render_document(incident, wording)),
+        "revision": revision,
+        "is_old_revision": revision.number != latest.number,
+        "parts": parse_printed_playbook(render_document(incident, revision)),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),
@@ -241,10 +241,10 @@ def _get_requested_revision(request: Request, postmortem: Postmortem) -> Postmor
     revision_number = parse_int_param(request, "revision", 0, MAX_REVISION_NUMBER)
     if not revision_number:
         return postmortem.latest_revision
-    wording = postmortem.revisions.select_related("author").filter(number=revision_number).first()
-    if wording is None:
+    revision = postmortem.revisions.select_related("author").filter(number=revision_number).first()
+    if revision is None:
         raise NotFoundError("Post-mortem revision not found.")
-    return wording
+    return revision
 
 
 def _get_posted_revision_number(request: Request) -> int:

@@ -166,8 +166,8 @@ def get_uninterruptible_notice(steps: Iterable[Step], plan: PlanDocument) -> str
     """Return a sentence naming the step that cannot be interrupted now, or ""."""
     specs = {spec["position"]: spec for spec in plan["steps"]}
     for step in steps:
-        if notice := describe_uninterruptible_step(step, specs[step.position]):
-            return f"Step {step.position}: {notice}"
+        if notification := describe_uninterruptible_step(step, specs[step.position]):
+            return f"Step {step.position}: {notification}"
     return ""
 
 

@@ -304,8 +304,8 @@ def _reset_step_timers(rollback: Rollback) -> None:
 
 def _append_uninterruptible_notice(rollback: Rollback, reason: str) -> str:
     """Append a notice to the reason if a step is running at its provider and cannot be interrupted."""
-    notice = effects.load_uninterruptible_notice(rollback)
-    return f"{as_sentence(reason)} {notice}" if notice else reason
+    notification = effects.load_uninterruptible_notice(rollback)
+    return f"{as_sentence(reason)} {notification}" if notification else reason
 
 
 def _require_allowed(permission: Any, rollback: Rollback) -> None:

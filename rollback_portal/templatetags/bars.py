@@ -8,8 +8,8 @@ from django.utils import timezone
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
-from apps.communications.status_words import ALL_THE_TIME
-from rollback_portal.templatetags import marks, times, words
+from apps.communications.status_labels import ALL_THE_TIME
+from rollback_portal.templatetags import formatting, marks, times
 
 HATCHED_FILL = mark_safe(' fill="url(#hatch-person)"')  # nosec B308 B703 # constant markup
 Scale = Callable[[datetime], float]
@@ -23,25 +23,27 @@ def clamp_percent(part: float, total: float) -> float:
 
 def time_bar(
     state: object,
-    used: object = 0,
-    usual: object = 0,
-    limit: object = 0,
+    elapsed: object = 0,
+    typical: object = 0,
+    timeout: object = 0,
     since: datetime | None = None,
-    of: str = "step",
+    kind: str = "step",
 ) -> SafeString:
     """Draw elapsed against typical seconds; the full width is the timeout. With `since` the bar advances live."""
-    used_seconds, typical_seconds, limit_seconds = (words.to_seconds(value or 0) for value in (used, usual, limit))
-    limit_seconds = limit_seconds or max(used_seconds, typical_seconds * 2, 1)
+    elapsed_seconds, typical_seconds, limit_seconds = (
+        formatting.to_seconds(value or 0) for value in (elapsed, typical, timeout)
+    )
+    limit_seconds = limit_seconds or max(elapsed_seconds, typical_seconds * 2, 1)
     if since:
-        used_seconds = max(used_seconds, (timezone.now() - since).total_seconds())
+        elapsed_seconds = max(elapsed_seconds, (timezone.now() - since).total_seconds())
     return format_html(
         '<time-bar class="time-bar" data-tone="{}"{} limit="{}"><svg width="100%" height="12" aria-hidden="true"'
         ' focusable="false"><rect class="track" y="2" width="100%" height="8" rx="2"/>'
         '<rect class="fill" y="2" width="{}%" height="8" rx="2"/>{}</svg></time-bar>',
-        marks.get_mark(state, of).tone,
+        marks.get_mark(state, kind).tone,
         format_html(' since="{}"', times.format_iso(since)) if since else "",
         limit_seconds,
-        clamp_percent(used_seconds, limit_seconds),
+        clamp_percent(elapsed_seconds, limit_seconds),
         _render_typical_tick(typical_seconds, limit_seconds),
     )
 
@@ -75,11 +77,11 @@ def recovery_rail(
     target: datetime | None = None,
     healthy: datetime | None = None,
     marks: Iterable[Mapping[str, Any]] = (),
-    word: str = "now",
+    now_label: str = "now",
 ) -> SafeString:
     """Draw the recovery window with elapsed time, projection, target and deadline, and a warning if late.
 
-    `word` labels `now`, which is the time at which the clock stopped if it has.
+    `now_label` labels `now`, which is the time at which the clock stopped if it has.
     """
     to_percent = _build_scale(start, end)
     now_x, healthy_x = to_percent(now), to_percent(healthy) if healthy and healthy > now else None
@@ -89,10 +91,10 @@ def recovery_rail(
         '<rect class="track" y="22" width="100%" height="12" rx="2"/>{}'
         '<rect class="spent" y="22" width="{}%" height="12" rx="2"/>{}{}{}{}</svg>',
         format_html('<p class="rail-late" data-tone="{}">{}</p>', *lateness) if lateness else "",
-        _build_rail_aria_label(start, end, f"{word} {timezone.localtime(now):%H:%M}", target, healthy),
+        _build_rail_aria_label(start, end, f"{now_label} {timezone.localtime(now):%H:%M}", target, healthy),
         _render_projection(now_x, healthy_x, lateness),
         now_x,
-        _render_top_labels(now, healthy, now_x, healthy_x, word),
+        _render_top_labels(now, healthy, now_x, healthy_x, now_label),
         _render_rail_marks(marks, to_percent),
         _render_target_tick(start, target, to_percent),
         _render_end_labels(start, end),
@@ -107,9 +109,9 @@ def _build_scale(start: datetime, end: datetime) -> Scale:
 def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> tuple[str, str] | None:
     """Return a `(tone, message)` warning if recovery is later than the RTO (`end`) or the target."""
     if healthy_at > end:
-        return "broken", f"Recovery time is about {words.duration(healthy_at - end)} over the RTO."
+        return "broken", f"Recovery time is about {formatting.duration(healthy_at - end)} over the RTO."
     if target and healthy_at > target:
-        return "person", f"Recovery time is about {words.duration(healthy_at - target)} over the target."
+        return "person", f"Recovery time is about {formatting.duration(healthy_at - target)} over the target."
     return None
 
 
@@ -193,7 +195,9 @@ def _render_target_tick(start: datetime, target: datetime | None, to_percent: Sc
     if target is None:
         return ""
     label = format_html(
-        '<tspan class="wide-only">{} </tspan>target {}', words.duration(target - start), times.render_svg_time(target)
+        '<tspan class="wide-only">{} </tspan>target {}',
+        formatting.duration(target - start),
+        times.render_svg_time(target),
     )
     return format_html(
         '<rect class="tick" x="{}%" y="18" width="2" height="20"/>{}',
@@ -233,7 +237,7 @@ def impact_bar(segments: Iterable[Mapping[str, Any]], start: datetime, end: date
     ]
     total_seconds = (end - start).total_seconds()
     descriptions = [
-        f"{state} for {words.duration((end_x - start_x) / 100 * total_seconds)}" for state, start_x, end_x in spans
+        f"{state} for {formatting.duration((end_x - start_x) / 100 * total_seconds)}" for state, start_x, end_x in spans
     ]
     rects = [
         (state, start_x, round(end_x - start_x, 2), HATCHED_FILL if state == "partly" else "")

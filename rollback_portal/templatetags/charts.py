@@ -268,7 +268,10 @@ def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], 
     body = format_html_join(
         "",
         '<tr><th scope="row">{}</th><td>{}</td></tr>',
-        ((times.at(timestamp, "short"), text) for timestamp, text in sorted(rows, key=lambda row: row[0])),
+        (
+            (times.render_timestamp(timestamp, "short"), text)
+            for timestamp, text in sorted(rows, key=lambda row: row[0])
+        ),
     )
     return format_html(
         '<details class="as-table"><summary>View as table</summary><table class="table">'

@@ -7,16 +7,16 @@ from django.templatetags.static import static
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.communications.status_words import PARTS
+from apps.communications.status_labels import PARTS
 
 
 @dataclass(frozen=True)
 class Mark:
-    """How a state is displayed: `shape` is a sprite symbol, `tone` a colour name and `word` the label."""
+    """How a state is displayed: `shape` is a sprite symbol, `tone` a colour name and `label` the label."""
 
     shape: str
     tone: str
-    word: str
+    label: str
 
 
 WAITING = Mark("waiting", "quiet", "Waiting")
@@ -84,7 +84,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "met": Mark("failed", "broken", "Triggered"),
         "unknown": Mark("unknown", "person", "Unknown"),
     },
-    "question": {
+    "approval_request": {
         "open": Mark("person", "person", "Waiting for approval"),
         "approved": Mark("done", "proven", "Approved"),
         "rejected": Mark("failed", "broken", "Rejected"),
@@ -141,7 +141,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "current": Mark("running", "moving", "Current"),
         "next": WAITING,
     },
-    "lamp": {
+    "indicator": {
         "lit": DONE,
         "under_way": Mark("verifying", "moving", "In progress"),
         "cannot_tell": UNKNOWN,
@@ -160,7 +160,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "decision": Mark("person", "person", "Decision needed"),
         "kept": Mark("none", "quiet", "Documentation only"),
     },
-    "figure": {
+    "metric": {
         "met": Mark("done", "proven", "On target"),
         "near": Mark("person", "person", "Mostly on target"),
         "missed": Mark("failed", "broken", "Off target"),
@@ -213,16 +213,16 @@ def _get_sprite_url() -> str:
     return static("icons/sprite.svg")
 
 
-def mark(state: object, of: str = "rollback", word: str = "", size: int = 16, bare: bool = False) -> SafeString:
-    """Render a state's icon and label. With `bare`, the label is for screen readers only."""
-    state_mark = get_mark(state, of)
+def mark(state: object, kind: str = "rollback", label: str = "", size: int = 16, icon_only: bool = False) -> SafeString:
+    """Render a state's icon and label. With `icon_only`, the label is for screen readers only."""
+    state_mark = get_mark(state, kind)
     return format_html(
         '<span class="mark" data-tone="{}" data-mark="{}">{}<span class="{}">{}</span></span>',
         state_mark.tone,
         state_mark.shape,
         icon(f"mark-{state_mark.shape}", size),
-        "visually-hidden" if bare else "mark-word",
-        word or state_mark.word,
+        "visually-hidden" if icon_only else "mark-word",
+        label or state_mark.label,
     )
 
 

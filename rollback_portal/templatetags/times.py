@@ -6,7 +6,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rollback_portal.templatetags import words
+from rollback_portal.templatetags import formatting
 
 
 def format_iso(timestamp: datetime) -> str:
@@ -34,10 +34,10 @@ def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
     if style == "age":
         if abs(now - timestamp) < timedelta(seconds=1):
             return "just now"
-        age = words.format_age(abs(now - timestamp))
+        age = formatting.format_age(abs(now - timestamp))
         return f"in {age}" if timestamp > now else f"{age} ago"
     if style == "old":
-        return words.format_age(now - timestamp)
+        return formatting.format_age(now - timestamp)
     if style == "day":
         return f"{local.day} {local:%b %Y}"
     if style == "full":
@@ -60,7 +60,7 @@ def _format_date_prefix(local: datetime, now: datetime) -> str:
     return f"{local.day} {local:%b}, " if local.year == today.year else f"{local.day} {local:%b %Y}, "
 
 
-def at(timestamp: datetime | None, style: str = "time") -> SafeString | str:
+def render_timestamp(timestamp: datetime | None, style: str = "time") -> SafeString | str:
     """Render a timestamp in the viewer's time zone, or a dash if absent. The browser keeps its age updated."""
     if timestamp is None or timestamp == "":
         return "–"
@@ -71,11 +71,11 @@ def at(timestamp: datetime | None, style: str = "time") -> SafeString | str:
 
 
 def countdown(until: datetime | None, style: str = "clock", then: datetime | None = None) -> SafeString | str:
-    """Render a live countdown: `2:48`, or `50m 36s` in the `words` style. It continues to `then` if given."""
+    """Render a live countdown: `2:48`, or `50m 36s` in the `duration` style. It continues to `then` if given."""
     if until is None or until == "":
         return "–"
     remaining = max(until - timezone.now(), timedelta(0))
-    text = words.duration(remaining) if style == "words" else words.format_clock(remaining)
+    text = formatting.duration(remaining) if style == "duration" else formatting.format_clock(remaining)
     return format_html(
         '<count-down until="{}"{} data-style="{}">{}</count-down>',
         format_iso(until),
@@ -95,14 +95,14 @@ def elapsed(since: datetime | None, until: datetime | None = None) -> SafeString
     if since is None or since == "":
         return "–"
     if until:
-        return words.duration(until - since)
-    text = words.duration(int((timezone.now() - since).total_seconds()))
+        return formatting.duration(until - since)
+    text = formatting.duration(int((timezone.now() - since).total_seconds()))
     return format_html('<elapsed-time since="{}">{}</elapsed-time>', format_iso(since), text)
 
 
 def clock_left(until: datetime | None) -> str:
     """Return the time remaining as plain text, such as `2:48`."""
-    return words.format_clock(until - timezone.now()) if until else "–"
+    return formatting.format_clock(until - timezone.now()) if until else "–"
 
 
 def render_svg_time(timestamp: datetime, css: str = "") -> SafeString:

@@ -111,7 +111,7 @@ def test_review_is_overdue_after_a_full_unconfirmed_quarter(db: None) -> None:
 def test_permission_change_invalidates_review_digest(ada: Person, rae: Person) -> None:
     old_digest = listing.compute_digest(listing.list_access_entries(ada.organisation))
     role = Role.objects.get(organisation=ada.organisation, slug="reliability-partner")
-    changes.change_role(role, name=role.name, duties="", rights=["see"], by=ada)
+    changes.change_role(role, name=role.name, duties="", permission_codes=["see"], by=ada)
     assert listing.compute_digest(listing.list_access_entries(ada.organisation)) != old_digest
     with pytest.raises(ApplicationError, match="the review was not confirmed"):
         confirmation.confirm(ada.organisation, reviewed_digest=old_digest, by=ada)

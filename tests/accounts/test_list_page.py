@@ -54,7 +54,7 @@ def test_invalid_page_number_falls_back_to_nearest_page(page: str) -> None:
 
 def test_empty_result_shows_escaped_query_and_total() -> None:
     page = get_page("?find=<b>zebra</b>")
-    html = render_to_string("parts/_none_fit.html", {"page": page, "searched_fields": "name"})
+    html = render_to_string("parts/_no_matches.html", {"page": page, "searched_fields": "name"})
     assert not page
     assert "No service matches “&lt;b&gt;zebra&lt;/b&gt;”" in html
     assert "60 services by name" in html

@@ -46,14 +46,20 @@ def get_role(team: Organisation, slug: str) -> Role:
 
 
 def test_role_changes_update_holder_permissions(ada: Person, sam: Person, team: Organisation) -> None:
-    role = changes.create_role(team, name="Night Watch", duties="Watches.", rights=[permission_codes.SEE], by=ada)
+    role = changes.create_role(
+        team, name="Night Watch", duties="Watches.", permission_codes=[permission_codes.SEE], by=ada
+    )
     lifecycle.assign_role(sam, role, by=ada)
     assert not may(reload_person(sam), permission_codes.APPROVE)
     changes.change_role(
-        role, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE, permission_codes.APPROVE], by=ada
+        role,
+        name="Night Crew",
+        duties="Acts.",
+        permission_codes=[permission_codes.SEE, permission_codes.APPROVE],
+        by=ada,
     )
     assert may(reload_person(sam), permission_codes.APPROVE)
-    changes.change_role(role, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE], by=ada)
+    changes.change_role(role, name="Night Crew", duties="Acts.", permission_codes=[permission_codes.SEE], by=ada)
     assert not may(reload_person(sam), permission_codes.APPROVE)
     events = Event.objects.filter(kind__startswith="role.", subject_kind="role").values_list("kind", flat=True)
     assert sorted(events) == ["role.changed", "role.changed", "role.created"]
@@ -77,7 +83,7 @@ def test_role_slug_and_permissions_are_validated(ada: Person, team: Organisation
     with pytest.raises(InvalidInputError, match="slug founder already exists"):
         changes.create_role(team, name="Founder", by=ada)
     with pytest.raises(InvalidInputError, match="'fly' is not a permission"):
-        changes.create_role(team, name="Pilot", rights=["fly"], by=ada)
+        changes.create_role(team, name="Pilot", permission_codes=["fly"], by=ada)
     # No slug can be generated from this name.
     with pytest.raises(InvalidInputError):
         changes.create_role(team, name="…", by=ada)
@@ -85,17 +91,17 @@ def test_role_slug_and_permissions_are_validated(ada: Person, team: Organisation
 
 def test_scoped_grant_is_added_and_revoked(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
     role = get_role(team, "stakeholder")
-    changes.set_grant(role, production, rights=[permission_codes.OPERATE], by=ada)
+    changes.set_grant(role, production, permission_codes=[permission_codes.OPERATE], by=ada)
     assert may(reload_person(sam), permission_codes.OPERATE, production)
     assert not may(reload_person(sam), permission_codes.OPERATE, production.service)
-    assert changes.set_grant(role, production, rights=[], by=ada) is None
+    assert changes.set_grant(role, production, permission_codes=[], by=ada) is None
     assert not may(reload_person(sam), permission_codes.OPERATE, production)
     assert not Grant.objects.filter(role=role).exists()
 
 
 def test_organisation_permission_cannot_be_granted_in_scope(ada: Person, team: Organisation, production: Any) -> None:
     with pytest.raises(InvalidInputError, match="can only be granted organisation-wide"):
-        changes.set_grant(get_role(team, "founder"), production, rights=[permission_codes.ADMINISTER], by=ada)
+        changes.set_grant(get_role(team, "founder"), production, permission_codes=[permission_codes.ADMINISTER], by=ada)
 
 
 def test_scope_in_another_organisation_is_rejected(
@@ -103,10 +109,10 @@ def test_scope_in_another_organisation_is_rejected(
 ) -> None:
     with pytest.raises(ForbiddenError, match="another organisation"):
         changes.set_grant(
-            get_role(mallory.organisation, "founder"), production, rights=[permission_codes.SEE], by=mallory
+            get_role(mallory.organisation, "founder"), production, permission_codes=[permission_codes.SEE], by=mallory
         )
     with pytest.raises(ForbiddenError, match="another organisation"):
-        changes.change_role(get_role(team, "founder"), name="Mine", duties="", rights=[], by=mallory)
+        changes.change_role(get_role(team, "founder"), name="Mine", duties="", permission_codes=[], by=mallory)
 
 
 @pytest.mark.parametrize("actor_fixture", ["rae", "sam"])
@@ -116,8 +122,8 @@ def test_only_administrators_change_roles(
     person, role = request.getfixturevalue(actor_fixture), get_role(team, "founder")
     for action in (
         lambda: changes.create_role(team, name="Mine", by=person),
-        lambda: changes.change_role(role, name="Mine", duties="", rights=[], by=person),
-        lambda: changes.set_grant(role, production, rights=[permission_codes.SEE], by=person),
+        lambda: changes.change_role(role, name="Mine", duties="", permission_codes=[], by=person),
+        lambda: changes.set_grant(role, production, permission_codes=[permission_codes.SEE], by=person),
         lambda: changes.set_substitutes(role, [person], by=person),
         lambda: lifecycle.change_contact(ada, phone="112233", by=person),
     ):
@@ -128,11 +134,11 @@ def test_only_administrators_change_roles(
 def test_last_administer_permission_cannot_be_removed(ada: Person, team: Organisation) -> None:
     role = get_role(team, "admin")
     with pytest.raises(ApplicationError, match="no one would be able to manage users"):
-        changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
+        changes.change_role(role, name="Administrator", duties="", permission_codes=[permission_codes.SEE], by=ada)
     # Once another user has the permission through a different role, it can be removed.
-    other = changes.create_role(team, name="Caretaker", rights=[permission_codes.ADMINISTER], by=ada)
+    other = changes.create_role(team, name="Caretaker", permission_codes=[permission_codes.ADMINISTER], by=ada)
     lifecycle.assign_role(PersonFactory(organisation=team), other, by=ada)
-    changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
+    changes.change_role(role, name="Administrator", duties="", permission_codes=[permission_codes.SEE], by=ada)
     assert not may(reload_person(ada), permission_codes.ADMINISTER)
 
 
@@ -143,8 +149,8 @@ def test_self_escalation_is_denied_when_another_admin_exists(
     escalated_permissions = [*admin.permission_codes, permission_codes.APPROVE]
     for action in (
         lambda: lifecycle.assign_role(ada, founder, by=ada),
-        lambda: changes.change_role(admin, name=admin.name, duties="", rights=escalated_permissions, by=ada),
-        lambda: changes.set_grant(admin, production, rights=[permission_codes.APPROVE_RESTORES], by=ada),
+        lambda: changes.change_role(admin, name=admin.name, duties="", permission_codes=escalated_permissions, by=ada),
+        lambda: changes.set_grant(admin, production, permission_codes=[permission_codes.APPROVE_RESTORES], by=ada),
         lambda: changes.set_substitutes(founder, [ada], by=ada),
     ):
         with pytest.raises(ForbiddenError, match="Ask another administrator: Bea Admin"):

@@ -30,21 +30,23 @@ def days_later(team: Organisation, days: int) -> date:
 def test_business_days_skip_weekends_holidays_and_closures(melbourne, ada) -> None:
     # Without a calendar only the weekend is skipped.
     assert days_later(melbourne, 3) == date(2026, 12, 29)
-    set_calendar(melbourne, by=ada, region="AU-VIC", closed=[], worked=[])
+    set_calendar(melbourne, by=ada, region="AU-VIC", closed=[], extra_working_days=[])
     assert days_later(melbourne, 3) == date(2026, 12, 31)  # Christmas, and Boxing Day on the Monday after it
     # Closing on the 30th and working on the 28th cancel each other out.
-    set_calendar(melbourne, by=ada, region="AU-VIC", closed=[(date(2026, 12, 30), "")], worked=[date(2026, 12, 28)])
+    set_calendar(
+        melbourne, by=ada, region="AU-VIC", closed=[(date(2026, 12, 30), "")], extra_working_days=[date(2026, 12, 28)]
+    )
     assert days_later(melbourne, 3) == date(2026, 12, 31)
     assert business_days_after(melbourne, CHRISTMAS_EVE, 3).hour == 14  # the local time of day is preserved
 
 
 def test_calendar_validates_region_and_permission(team, ada, rae) -> None:
     with pytest.raises(InvalidInputError, match="GB-ENG"):
-        set_calendar(team, by=ada, region="GB-ZZZ", closed=[], worked=[])
+        set_calendar(team, by=ada, region="GB-ZZZ", closed=[], extra_working_days=[])
     with pytest.raises(InvalidInputError, match="two-letter country code"):
-        set_calendar(team, by=ada, region="Atlantis", closed=[], worked=[])
+        set_calendar(team, by=ada, region="Atlantis", closed=[], extra_working_days=[])
     with pytest.raises(ForbiddenError):
-        set_calendar(team, by=rae, region="GB", closed=[], worked=[])
+        set_calendar(team, by=rae, region="GB", closed=[], extra_working_days=[])
 
 
 def test_calendar_saved_in_form_is_returned_by_api(team: Organisation, ada: Person) -> None:

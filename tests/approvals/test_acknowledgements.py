@@ -21,7 +21,7 @@ from tests.html import compact_html
 
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
-    (acknowledgement,) = team.request_approval({}, told_after=["founder"]).pending_acknowledgements.all()
+    (acknowledgement,) = team.request_approval({}, acknowledgement_roles=["founder"]).pending_acknowledgements.all()
     # RG011: the row is immutable and cannot be deleted.
     changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"reason": "x"}]
     for change in changes:
@@ -48,7 +48,7 @@ def create_acknowledgements(team: Any, **overrides: Any) -> list[PendingAcknowle
     """Create an auto-granted request that the founder and client success lead must acknowledge."""
     return list(
         team.request_approval(
-            {}, told_after=["founder", "client-success-lead"], **overrides
+            {}, acknowledgement_roles=["founder", "client-success-lead"], **overrides
         ).pending_acknowledgements.order_by("person__name")
     )
 
@@ -67,7 +67,7 @@ def test_acknowledging_is_owner_only_and_idempotent(team: Any) -> None:
 
 
 def test_overdue_event_is_recorded_once_for_active_people(team: Any) -> None:
-    ava_ack, cleo_ack = create_acknowledgements(team, told_within_minutes=0.0001)
+    ava_ack, cleo_ack = create_acknowledgements(team, acknowledgement_minutes=0.0001)
     Person.objects.filter(pk=team.cleo.pk).update(active=False)
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     (event,) = Event.objects.filter(kind=events.ACKNOWLEDGEMENT_OVERDUE.name)

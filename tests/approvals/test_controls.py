@@ -91,14 +91,16 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
     ),
     "extend a role": (
         lambda team, ada: (
-            changes.change_role(get_role(team, "stakeholder"), name="S", duties="", rights=["see", "approve"], by=ada)
+            changes.change_role(
+                get_role(team, "stakeholder"), name="S", duties="", permission_codes=["see", "approve"], by=ada
+            )
             and get_or_create_helper(team)
         ),
         helper_can_approve,
     ),
     "add a scoped grant": (
         lambda team, ada: changes.set_grant(
-            get_role(team, "stakeholder"), get_or_create_service(team), rights=["approve"], by=ada
+            get_role(team, "stakeholder"), get_or_create_service(team), permission_codes=["approve"], by=ada
         ),
         lambda team: get_role(team, "stakeholder").grants.exists(),
     ),
@@ -167,7 +169,7 @@ def test_sole_member_can_loosen_control_without_approval(team: Any, ada: Any, ch
 
 def test_scoped_approver_counts_as_second_approver(team: Any, ada: Any) -> None:
     service = ServiceFactory(organisation=team)
-    changes.set_grant(get_role(team, "auditor"), service, rights=["approve"], by=SYSTEM)
+    changes.set_grant(get_role(team, "auditor"), service, permission_codes=["approve"], by=SYSTEM)
     carl = PersonFactory(organisation=team, name="Carl", roles=["auditor"])
     existing_rule = get_or_create_rule(team)
     assert rule_lifecycle.retire_rule(existing_rule, by=ada).active
@@ -266,7 +268,7 @@ def test_substitute_needs_required_permission(team: Any, ada: Any, carl: Any) ->
         content={"a": 1},
         rule={"all_of": ["founder"]},
         due_minutes=0.0001,
-        right="approve_restores",
+        required_permission="approve_restores",
         environment=environment,
     )
     assert approval_request.slots.get().substitutes == [carl.pk]

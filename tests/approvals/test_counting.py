@@ -149,13 +149,13 @@ def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
 def test_vote_requires_permission_named_by_request(team: Any, permission: str) -> None:
     """Both roles are listed in the rule, but only the CTO has the restore and destruction permissions."""
     tess = PersonFactory(organisation=team.organisation, name="Tess", roles=["technical-lead"])
-    approval_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
+    approval_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, required_permission=permission)
     slot = approval_request.slots.get()
     assert permissions.find_slot(tess, approval_request) is None
     insert_vote(approval_request, tess, slot)
     assert try_consume_votes(approval_request) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
-    other_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, right=permission)
+    other_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, required_permission=permission)
     insert_vote(other_request, cora, other_request.slots.get())
     assert try_consume_votes(other_request) == ""
 

@@ -50,7 +50,7 @@ def test_substitute_can_vote_immediately_if_requester_is_sole_holder(team: Any) 
 
 def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
     escalation_policy = [{"minutes": 10, "roles": ["cto"]}, {"minutes": 5, "roles": ["engineering-manager"]}]
-    approval_request = team.request_approval(ladder=escalation_policy, due_minutes=5)
+    approval_request = team.request_approval(escalation_policy=escalation_policy, due_minutes=5)
     first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.roles, second_level.roles) == (["engineering-manager"], ["cto"])
     assert first_level.at == approval_request.due_at
@@ -60,7 +60,7 @@ def test_escalation_times_are_relative_to_request_time(team: Any) -> None:
 def test_auto_granted_request_requires_acknowledgement(team: Any) -> None:
     """Only Ava must acknowledge: the one incident commander is the requester."""
     approval_request = team.request_approval(
-        {}, told_after=["founder", "incident-commander"], told_within_minutes=30, ladder=[]
+        {}, acknowledgement_roles=["founder", "incident-commander"], acknowledgement_minutes=30, escalation_policy=[]
     )
     (acknowledgement,) = approval_request.pending_acknowledgements.all()
     assert (approval_request.state, acknowledgement.person, acknowledgement.role) == ("granted", team.ava, "founder")
@@ -68,12 +68,12 @@ def test_auto_granted_request_requires_acknowledgement(team: Any) -> None:
 
 
 def test_request_needing_approval_creates_no_acknowledgements(team: Any) -> None:
-    approval_request = team.request_approval(told_after=["founder"])
+    approval_request = team.request_approval(acknowledgement_roles=["founder"])
     assert not approval_request.pending_acknowledgements.exists()
 
 
 def test_request_stores_scope_and_required_permission(team: Any) -> None:
-    approval_request = team.request_approval(right="approve_restores")
+    approval_request = team.request_approval(required_permission="approve_restores")
     assert (approval_request.environment, approval_request.service_id) == (
         team.environment,
         team.environment.service_id,
@@ -99,7 +99,7 @@ def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None
 
 def test_escalation_level_is_reached_once(team: Any) -> None:
     escalation_policy = [{"minutes": 0.0001, "roles": ["founder"]}, {"minutes": 60, "roles": ["cto"]}]
-    approval_request = team.request_approval(ladder=escalation_policy)
+    approval_request = team.request_approval(escalation_policy=escalation_policy)
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.reached_at is not None, second_level.reached_at) == (True, None)
@@ -109,7 +109,9 @@ def test_escalation_level_is_reached_once(team: Any) -> None:
 
 
 def test_escalation_stops_after_decision(team: Any) -> None:
-    approval_request = team.request_approval({"all_of": ["founder"]}, ladder=[{"minutes": 0.0001, "roles": ["cto"]}])
+    approval_request = team.request_approval(
+        {"all_of": ["founder"]}, escalation_policy=[{"minutes": 0.0001, "roles": ["cto"]}]
+    )
     lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     assert expiry.process_deadlines() == 0
     assert approval_request.escalation_levels.get().reached_at is None
@@ -121,14 +123,14 @@ def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:
         {"minutes": 0.0001, "roles": ["founder"]},
         {"minutes": 60, "roles": ["cto", "engineering-lead"]},
     ]
-    approval_request = team.request_approval(due_minutes=5, ladder=escalation_policy)
+    approval_request = team.request_approval(due_minutes=5, escalation_policy=escalation_policy)
     expiry.process_deadlines()
     card = request_card.build_card(approval_request)
     founder_slot, success_slot = card["rows"]
     assert (founder_slot["substitutes"], founder_slot["substitutes_for"]) == ("Ada", "Founder")
     assert (founder_slot["substitutes_from"], founder_slot["substitutes_now"]) == (approval_request.due_at, False)
     assert "substitutes" not in success_slot
-    assert [(level["who"], level["reached_at"] is not None, level["next"]) for level in card["ladder"]] == [
+    assert [(level["who"], level["reached_at"] is not None, level["next"]) for level in card["escalation_levels"]] == [
         ("Founder", True, False),
         ("CTO and Engineering Lead", False, True),
     ]

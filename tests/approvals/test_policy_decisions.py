@@ -33,13 +33,13 @@ CANDIDATES = st.lists(
     st.builds(
         RuleCandidate,
         name=st.sampled_from("abcdefgh"),
-        demand=REQUIREMENTS,
+        required_approvers=REQUIREMENTS,
         is_procedure_specific=st.booleans(),
         is_severity_specific=st.booleans(),
         is_restore_rule=st.booleans(),
         is_subject_policy=st.booleans(),
         fallback=st.booleans(),
-        told_after=st.lists(st.sampled_from(["cto", "founder"]), max_size=2).map(tuple),
+        acknowledgement_roles=st.lists(st.sampled_from(["cto", "founder"]), max_size=2).map(tuple),
         rule_id=st.sampled_from("1234"),
     ),
     min_size=1,
@@ -77,7 +77,7 @@ def test_decision_is_independent_of_rule_order(candidates: list[RuleCandidate], 
 def test_additive_rule_adds_required_approvers(others, all_of, winner_name) -> None:
     decision = select_rule([RuleCandidate("Privacy", {"all_of": ["security"]}, is_additive=True), *others])
     assert decision is not None
-    assert (decision.demand["all_of"], decision.winner.name) == (all_of, winner_name)
+    assert (decision.required_approvers["all_of"], decision.winner.name) == (all_of, winner_name)
 
 
 @given(CANDIDATES)
@@ -104,7 +104,9 @@ def test_restore_decision_always_covers_a_restore_rule(candidates: list[RuleCand
         and candidate not in overridden
     ]
     if restore_rules and not winning_rule.fallback:
-        assert any(satisfies(winning_rule.demand, candidate.demand) for candidate in restore_rules)
+        assert any(
+            satisfies(winning_rule.required_approvers, candidate.required_approvers) for candidate in restore_rules
+        )
 
 
 @given(CANDIDATES)
@@ -162,7 +164,7 @@ def create_rule(team: Any, name: str, **fields: Any) -> Rule:
 
 
 def get_slots(decision: PolicyDecision) -> list[list[str]]:
-    return expand_slots(decision.demand)
+    return expand_slots(decision.required_approvers)
 
 
 PLAYBOOK = SubjectPolicy(
@@ -176,10 +178,14 @@ def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -
     create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
     at_p0 = {"kind": "rollback.start", "severity": "P0", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
     plain_decision = evaluate_policy(team, **at_p0)
-    assert (get_slots(plain_decision), plain_decision.told_after, plain_decision.right) == ([], ("cto",), "approve")
+    assert (get_slots(plain_decision), plain_decision.acknowledgement_roles, plain_decision.required_permission) == (
+        [],
+        ("cto",),
+        "approve",
+    )
     assert plain_decision.explanation == "No approval needed: allowed by “P0 starts at once” at P0."
     restore_decision = evaluate_policy(team, **at_p0, impacts=["restore"])
-    assert (get_slots(restore_decision), restore_decision.right) == ([["cto"]], "approve_restores")
+    assert (get_slots(restore_decision), restore_decision.required_permission) == ([["cto"]], "approve_restores")
     assert "this rule overrides “P0 starts at once”" in restore_decision.explanation
 
 
@@ -211,7 +217,10 @@ def test_playbook_approvers_cannot_replace_restore_approver(team: Any, productio
 
 def test_non_production_restore_needs_only_approve_permission(team: Any) -> None:
     staging = EnvironmentFactory(service=ServiceFactory(organisation=team), kind="staging")
-    assert evaluate_policy(team, kind="rollback.start", environment=staging, impacts=["restore"]).right == "approve"
+    assert (
+        evaluate_policy(team, kind="rollback.start", environment=staging, impacts=["restore"]).required_permission
+        == "approve"
+    )
 
 
 @pytest.mark.parametrize(
@@ -226,9 +235,12 @@ def test_destructive_production_change_needs_dedicated_permission(
     team: Any, production: Any, impacts: list[str], permission: str
 ) -> None:
     decision = evaluate_policy(team, kind="rollback.start", environment=production, impacts=impacts, otherwise=PLAYBOOK)
-    assert decision.right == permission
+    assert decision.required_permission == permission
     staging = EnvironmentFactory(service=ServiceFactory(organisation=team), kind="staging")
-    assert evaluate_policy(team, kind="rollback.start", environment=staging, impacts=impacts).right == "approve"
+    assert (
+        evaluate_policy(team, kind="rollback.start", environment=staging, impacts=impacts).required_permission
+        == "approve"
+    )
 
 
 def test_destructive_production_change_always_needs_approval(team: Any, production: Any) -> None:
@@ -245,7 +257,7 @@ def test_production_restore_always_needs_approval(team: Any, production: Any) ->
     decision = evaluate_policy(
         team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=NO_APPROVAL_PLAYBOOK
     )
-    assert (get_slots(decision), decision.right) == ([["cto"]], "approve_restores")
+    assert (get_slots(decision), decision.required_permission) == ([["cto"]], "approve_restores")
     assert decision.explanation.startswith(
         "CTO must approve: required by “A restore in production always needs somebody”"
     )
@@ -349,16 +361,22 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
     create_rule(team, "P0 is free", severities=["P0"])
     assert (
         get_slots(
-            evaluate_policy(team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, right="operate")
+            evaluate_policy(
+                team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, required_permission="operate"
+            )
         )
         != []
     )
     # A stricter rule replaces the minimum, including its required permission, but only at P0.
     create_rule(team, "At P0 the CTO", severities=["P0"], required_approvers={"all_of": ["cto"]})
-    decision = evaluate_policy(team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, right="operate")
-    assert (get_slots(decision), decision.right) == ([["cto"]], "approve")
-    at_p1 = evaluate_policy(team, kind="rollback.adopt", severity="P1", otherwise=two_person_policy, right="operate")
-    assert at_p1.right == "operate"
+    decision = evaluate_policy(
+        team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, required_permission="operate"
+    )
+    assert (get_slots(decision), decision.required_permission) == ([["cto"]], "approve")
+    at_p1 = evaluate_policy(
+        team, kind="rollback.adopt", severity="P1", otherwise=two_person_policy, required_permission="operate"
+    )
+    assert at_p1.required_permission == "operate"
 
 
 @pytest.mark.parametrize(
@@ -381,4 +399,4 @@ def test_playbook_never_replaces_organisation_approvers(playbook: Any, rule: Any
     for candidates in ([playbook_rule, organisation_rule], [organisation_rule, playbook_rule]):
         decision = select_rule(candidates)
         assert decision is not None
-        assert sorted(expand_slots(decision.demand)) == sorted(expected_slots)
+        assert sorted(expand_slots(decision.required_approvers)) == sorted(expected_slots)

@@ -141,7 +141,7 @@ def test_weakening_playbook_approvals_requires_second_approver(
 
 def test_scoped_approver_counts_as_second_approver(draft: Revision, hanna: Any, team: Any) -> None:
     auditor = Role.objects.get(organisation=team, slug="auditor")
-    set_grant(auditor, ServiceFactory(organisation=team), rights=["approve"], by=SYSTEM)
+    set_grant(auditor, ServiceFactory(organisation=team), permission_codes=["approve"], by=SYSTEM)
     PersonFactory(organisation=team, roles=["auditor"])
     weaker = lifecycle.revise(
         draft, by=hanna, content=TEXT.replace("any_of: [incident-commander]", "all_of: []"), edits=0

@@ -50,7 +50,10 @@ def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
     recast_vote = approve(approval_request, team.ava)
     approval_request.refresh_from_db()
     assert (recast_vote.pk != first_vote.pk, approval_request.state) == (True, "granted")
-    assert [vote.consumed_at is None for vote in Vote.ever.filter(person=team.ava).order_by("cast_at")] == [True, False]
+    assert [vote.consumed_at is None for vote in Vote.all_objects.filter(person=team.ava).order_by("cast_at")] == [
+        True,
+        False,
+    ]
     audit_events = Event.objects.filter(kind=events.VOTE_WITHDRAWN.name, subject_id=str(approval_request.pk))
     assert [event.text for event in audit_events] == ["Ava withdrew their decision as Founder: Do it"]
 
@@ -98,7 +101,7 @@ def test_database_requires_audited_withdrawal_and_blocks_other_updates(team: Any
     ]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-            Vote.ever.filter(pk=withdrawn.pk).update(**change)
+            Vote.all_objects.filter(pk=withdrawn.pk).update(**change)
         assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG011"
 
 
@@ -119,7 +122,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
             number, partial(approve, approval_request, team.cleo), partial(lifecycle.withdraw_vote, vote, by=team.ava)
         )
         approval_request.refresh_from_db()
-        vote = Vote.ever.get(pk=vote.pk)
+        vote = Vote.all_objects.get(pk=vote.pk)
         assert vote_outcome
         if withdrawal_outcome:
             assert (approval_request.state, vote.consumed_at) == ("open", None)

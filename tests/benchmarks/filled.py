@@ -170,7 +170,7 @@ def _create_people(organisation: Organisation, people: int) -> None:
             organisation,
             name=f"Team {number:02d} engineer",
             duties="Responsible for the team's services.",
-            rights=permissions,
+            permission_codes=permissions,
             by=SYSTEM,
         )
     roles = list(

@@ -134,9 +134,9 @@ def test_channel_mentions_follow_admin_settings(slack, environment, ian, browser
     deliver()
     # Only administrators can set the policy, and only with valid severities.
     with pytest.raises(ForbiddenError):
-        set_mention_policy(organisation, by=ian, everybody=["P0"], present=[])
+        set_mention_policy(organisation, by=ian, channel_severities=["P0"], here_severities=[])
     with pytest.raises(InvalidInputError, match="Severity must be P0"):
-        set_mention_policy(organisation, by=amy, everybody=["P9"], present=[])
+        set_mention_policy(organisation, by=amy, channel_severities=["P9"], here_severities=[])
     # @channel for P0, @here for P1. Neither the earlier P0 nor a new P2 mentions anyone.
     path = reverse("communications:create_loudness")
     assert browser_for(amy).post(path, {"everybody": ["P0"], "present": ["P1"]}).status_code == 302
@@ -169,7 +169,7 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
         rule={"all_of": ["founder"]},
         incident=incident,
         environment=environment,
-        ladder=[{"minutes": 5, "roles": ["founder"]}],
+        escalation_policy=[{"minutes": 5, "roles": ["founder"]}],
     )
     dispatcher.sweep()
     deliver()
@@ -221,7 +221,7 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
             requester=ian,
             content={},
             rule={"all_of": ["founder"]},
-            ladder=[{"minutes": 5, "roles": ["founder"]}],
+            escalation_policy=[{"minutes": 5, "roles": ["founder"]}],
             **scope,
         )
         remind(approval_request, by=ian)
@@ -231,8 +231,13 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
         dispatcher.sweep()
         reached = dispatcher.Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
         dispatcher.handle_event(None, event_id=reached.pk, kind=reached.kind)
-        notices = Notification.objects.filter(Q(approval_request=approval_request) | Q(reason=f"event:{reached.pk}"))
-        return [(notice.connection.name, notice.reason.partition(":")[0]) for notice in notices.order_by("created_at")]
+        notifications = Notification.objects.filter(
+            Q(approval_request=approval_request) | Q(reason=f"event:{reached.pk}")
+        )
+        return [
+            (notification.connection.name, notification.reason.partition(":")[0])
+            for notification in notifications.order_by("created_at")
+        ]
 
     destinations: list[list[str]] = []
     reasons = ["asked", "asked-again", "event"]

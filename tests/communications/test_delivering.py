@@ -34,111 +34,111 @@ def list_posts(simulators, text="Hello"):
     return [entry for entry in posts if text in str(entry)]
 
 
-def retry_now(notice):
+def retry_now(notification):
     """Make the notice due and run delivery."""
-    Notification.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(pk=notification.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     delivered = delivery.deliver_due()
-    notice.refresh_from_db()
+    notification.refresh_from_db()
     return delivered
 
 
-def test_notification_is_delivered_once_and_logged(notice, provider_simulators):
+def test_notification_is_delivered_once_and_logged(notification, provider_simulators):
     assert delivery.deliver_due() == 1
     assert delivery.deliver_due() == 0
-    notice.refresh_from_db()
-    assert (notice.state, notice.attempts, notice.last_error) == ("delivered", 1, "")
-    assert notice.external_reference
+    notification.refresh_from_db()
+    assert (notification.state, notification.attempts, notification.last_error) == ("delivered", 1, "")
+    assert notification.external_reference
     assert len(list_posts(provider_simulators)) == 1
-    assert Event.objects.filter(kind="notice.delivered").latest("pk").incident_id == notice.incident_id
+    assert Event.objects.filter(kind="notice.delivered").latest("pk").incident_id == notification.incident_id
 
 
-def test_notices_are_deduplicated_by_reason(notice, incident):
-    assert enqueue(notice.connection, "Different text", reason="test", incident=incident) == 0
+def test_notices_are_deduplicated_by_reason(notification, incident):
+    assert enqueue(notification.connection, "Different text", reason="test", incident=incident) == 0
     assert Notification.objects.filter(reason="test").count() == 1
 
 
-def test_lost_response_does_not_cause_duplicate_post(notice, provider_simulators):
+def test_lost_response_does_not_cause_duplicate_post(notification, provider_simulators):
     # Slack stores the message, but the connection is reset before the response arrives.
     provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
-    notice.refresh_from_db()
-    assert (notice.state, notice.attempts) == ("waiting", 1)
-    assert notice.last_error
-    assert retry_now(notice) == 1
-    assert notice.state == "delivered"
+    notification.refresh_from_db()
+    assert (notification.state, notification.attempts) == ("waiting", 1)
+    assert notification.last_error
+    assert retry_now(notification) == 1
+    assert notification.state == "delivered"
     assert len(list_posts(provider_simulators)) == 1
 
 
-def test_no_repost_while_lookup_fails(notice, provider_simulators):
+def test_no_repost_while_lookup_fails(notification, provider_simulators):
     provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
     # The lookup that would find the first post fails once, including its retries.
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=MAX_READ_ATTEMPTS)
-    assert retry_now(notice) == 0
-    assert notice.state == "waiting"
-    assert retry_now(notice) == 1
+    assert retry_now(notification) == 0
+    assert notification.state == "waiting"
+    assert retry_now(notification) == 1
     assert len(list_posts(provider_simulators)) == 1
 
 
-def test_reposts_after_lookup_attempts_are_exhausted(notice, provider_simulators):
+def test_reposts_after_lookup_attempts_are_exhausted(notification, provider_simulators):
     provider_simulators.inject_fault("reset_after", slug="slack")
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=1000)
     for _ in range(delivery.MAX_LOOKUP_ATTEMPTS):
-        assert retry_now(notice) == 0
-    assert retry_now(notice) == 1
+        assert retry_now(notification) == 0
+    assert retry_now(notification) == 1
     assert len(list_posts(provider_simulators)) == 2
     assert "possible duplicate" in Event.objects.get(kind="notice.sent_blindly").text
 
 
-def test_retries_back_off(notice, provider_simulators):
+def test_retries_back_off(notification, provider_simulators):
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=None, times=100)
     delays = []
     for _ in range(3):
-        assert retry_now(notice) == 0
-        delays.append((notice.next_attempt_at - timezone.now()).total_seconds())
-    assert notice.state == "waiting"
+        assert retry_now(notification) == 0
+        delays.append((notification.next_attempt_at - timezone.now()).total_seconds())
+    assert notification.state == "waiting"
     assert delays == sorted(delays)
     assert delays[-1] > 10
 
 
-def test_retry_after_is_respected(notice, provider_simulators):
+def test_retry_after_is_respected(notification, provider_simulators):
     provider_simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
     delivery.deliver_due()
-    notice.refresh_from_db()
-    assert (notice.next_attempt_at - timezone.now()).total_seconds() > 100
+    notification.refresh_from_db()
+    assert (notification.next_attempt_at - timezone.now()).total_seconds() > 100
 
 
-def test_permanent_error_abandons_notice_and_records_event(notice, provider_simulators):
+def test_permanent_error_abandons_notice_and_records_event(notification, provider_simulators):
     # The bot leaves the channel, so no retry can succeed.
     provider_simulators.run_action("slack", "leave", organisation="motion-mavericks", channel="incidents")
     delivery.deliver_due()
-    notice.refresh_from_db()
-    assert notice.state == "given_up"
+    notification.refresh_from_db()
+    assert notification.state == "given_up"
     event = Event.objects.get(kind="notice.given_up")
     assert "Could not notify" in event.text
 
 
-def test_notice_is_abandoned_after_max_attempts(notice, provider_simulators):
+def test_notice_is_abandoned_after_max_attempts(notification, provider_simulators):
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=None, times=1000)
     Notification.objects.update(attempts=delivery.MAX_ATTEMPTS - 1)
-    retry_now(notice)
-    assert (notice.state, notice.next_attempt_at) == ("given_up", None)
+    retry_now(notification)
+    assert (notification.state, notification.next_attempt_at) == ("given_up", None)
 
 
-def test_notice_is_reclaimed_after_lease_expires(notice, provider_simulators):
+def test_notice_is_reclaimed_after_lease_expires(notification, provider_simulators):
     claimed = delivery._claim_next()
     assert delivery.deliver_due() == 0, "another worker holds the lease"
-    assert retry_now(notice) == 1
+    assert retry_now(notification) == 1
     assert delivery._save_outcome(claimed, delivery._send(claimed)) is False, (
         "a stale claim must not overwrite the outcome"
     )
-    notice.refresh_from_db()
-    assert (notice.state, notice.attempts) == ("delivered", 2)
+    notification.refresh_from_db()
+    assert (notification.state, notification.attempts) == ("delivered", 2)
     assert len(list_posts(provider_simulators)) == 1, "the worker that lost its lease must not send"
 
 
 @pytest.mark.django_db(transaction=True)
-def test_many_workers_deliver_each_message_once(notice, provider_simulators):
+def test_many_workers_deliver_each_message_once(notification, provider_simulators):
     def run_worker(_):
         try:
             return delivery.deliver_due()
@@ -170,11 +170,11 @@ def create_approval_request(incident, ian):
 def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, provider_simulators, settings):
     settings.BASE_URL = "https://portal.example"
     create_approval_request(incident, ian)
-    notice = Notification.objects.get(approval_request__isnull=False, person=None)
-    headline, incident_line, approvers_line, *_ = notice.text.split("\n")
+    notification = Notification.objects.get(approval_request__isnull=False, person=None)
+    headline, incident_line, approvers_line, *_ = notification.text.split("\n")
     assert re.fullmatch(r"Approval needed by .+: Roll back portal to v2\.30\.4", headline)
     assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
-    assert notice.text.endswith("https://portal.example/rollbacks/1/")
+    assert notification.text.endswith("https://portal.example/rollbacks/1/")
     assert delivery.deliver_due() == 3, "the thread root, the request in the thread, and an email to the founder"
     assert len(list_posts(provider_simulators, "Founder must approve")) == 1
 
@@ -205,35 +205,35 @@ def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_si
     assert timezone.now() - started < timedelta(seconds=2)
 
 
-def steal_claim(notice):
+def steal_claim(notification):
     """Expire the lease and return a second worker's claim."""
-    Notification.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
+    Notification.objects.filter(pk=notification.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     return delivery._claim_next()
 
 
-def test_worker_with_stale_claim_does_not_send(notice, provider_simulators):
+def test_worker_with_stale_claim_does_not_send(notification, provider_simulators):
     stale_claim = delivery._claim_next()
-    steal_claim(notice)
+    steal_claim(notification)
     assert delivery._save_outcome(stale_claim, delivery._send(stale_claim)) is False
     assert list_posts(provider_simulators) == []
 
 
-def test_success_is_recorded_even_with_stale_claim(notice, provider_simulators):
+def test_success_is_recorded_even_with_stale_claim(notification, provider_simulators):
     stale_claim = delivery._claim_next()
     outcome = delivery._send(stale_claim)
-    current_claim = steal_claim(notice)
+    current_claim = steal_claim(notification)
     assert delivery._save_outcome(stale_claim, outcome) is True
-    notice.refresh_from_db()
-    assert notice.state == "delivered"
+    notification.refresh_from_db()
+    assert notification.state == "delivered"
     assert delivery._save_outcome(current_claim, delivery._send(current_claim)) is False
     assert len(list_posts(provider_simulators)) == 1
 
 
-def test_failure_is_ignored_with_stale_claim(notice, provider_simulators):
+def test_failure_is_ignored_with_stale_claim(notification, provider_simulators):
     stale_claim = delivery._claim_next()
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=None)
     outcome = delivery._send(stale_claim)
-    current_claim = steal_claim(notice)
+    current_claim = steal_claim(notification)
     assert delivery._save_outcome(stale_claim, outcome) is False
-    notice.refresh_from_db()
-    assert (notice.state, notice.attempts) == ("sending", current_claim.attempts)
+    notification.refresh_from_db()
+    assert (notification.state, notification.attempts) == ("sending", current_claim.attempts)

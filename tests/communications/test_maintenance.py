@@ -42,7 +42,7 @@ def portal(environment, provider_simulators):
 def build_announcement(component, starts_in=HOUR, **overrides):
     start = timezone.now() + starts_in
     defaults = {"title": "Upgrade", "text": "Links open slowly.", "starts_at": start, "ends_at": start + HOUR}
-    return Announcement(**{**defaults, "parts": (component.pk,), **overrides})
+    return Announcement(**{**defaults, "component_ids": (component.pk,), **overrides})
 
 
 def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):

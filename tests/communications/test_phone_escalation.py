@@ -81,10 +81,10 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
     assert "Reminder: approval needed by" in spoken
     assert re.search(r"https://portal\.example/\S+$", text)
     # Twilio reports that the call was not answered.
-    notice = Notification.objects.get(delivery_channel="call")
+    notification = Notification.objects.get(delivery_channel="call")
     webhook_url = webhooks.get_webhook_url(twilio)
     callback = provider_simulators.run_action(
-        "twilio", "report", sid=notice.external_reference, status="no-answer", address=webhook_url
+        "twilio", "report", sid=notification.external_reference, status="no-answer", address=webhook_url
     )
 
     def post_callback(signature):
@@ -99,8 +99,8 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
         200,
         200,
     )
-    notice.refresh_from_db()
-    assert (notice.state, notice.last_error) == ("given_up", "No one picked up the call.")
+    notification.refresh_from_db()
+    assert (notification.state, notification.last_error) == ("given_up", "No one picked up the call.")
 
 
 @pytest.mark.django_db(transaction=True)

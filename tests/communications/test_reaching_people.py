@@ -127,11 +127,11 @@ def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: 
     assert payload["title"].endswith(": Roll back portal")
     assert (payload["tag"], payload["silent"]) == (str(approval_request.pk), False)
     assert browser.headers[0]["Urgency"] == "high"
-    notice = Notification.objects.get(delivery_channel="phone")
-    assert urlsplit(payload["url"]).path == f"/messages/{notice.pk}/"
+    notification = Notification.objects.get(delivery_channel="phone")
+    assert urlsplit(payload["url"]).path == f"/messages/{notification.pk}/"
     assert client.post(payload["receipt"]).status_code == 204
-    notice.refresh_from_db()
-    assert notice.shown_at is not None
+    notification.refresh_from_db()
+    assert notification.shown_at is not None
     assert client.post(payload["receipt"][:-1] + "!").status_code == 404
 
 
@@ -202,7 +202,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
         rule={"all_of": ["founder"]},
         incident=chatless_incident,
         environment=chatless_incident.environment,
-        ladder=[{"minutes": 5, "roles": ["founder"]}, {"minutes": 10, "roles": ["founder"]}],
+        escalation_policy=[{"minutes": 5, "roles": ["founder"]}, {"minutes": 10, "roles": ["founder"]}],
     )
     EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()

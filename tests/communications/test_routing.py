@@ -126,7 +126,7 @@ def test_deferred_route_gets_latest_update_once_identified(incident, ian, amy, e
         "name": "Clients",
         "audience": "stakeholder",
         "connection": make_connection("slack"),
-        "moment": "assessed",
+        "timing": "assessed",
     }
     clients = create_route(environment.organisation, by=amy, **fields)
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")

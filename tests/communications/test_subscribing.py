@@ -241,7 +241,7 @@ def test_unconfirmed_subscriptions_are_purged(organisation, incident):
 def test_resubscribing_does_not_modify_existing_subscription(organisation):
     (ada,) = create_subscriptions(organisation, ADA)
     Subscription.objects.update(requested_at=timezone.now() - timedelta(hours=1))
-    subscription = subscriptions.request_subscription(organisation, ADA, parts=[Component.objects.first().pk])
+    subscription = subscriptions.request_subscription(organisation, ADA, component_ids=[Component.objects.first().pk])
     assert (subscription.pk, subscription.state, subscription.components.count()) == (ada.pk, "heard", 0)
     assert "You are already subscribed" in Notification.objects.order_by("created_at").last().subject
 

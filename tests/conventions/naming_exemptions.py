@@ -1,23 +1,12 @@
 """Banned names that must stay, by file, because they are stored or released. Do not add names for new code."""
 
 EXEMPT_NAMES: dict[str, set[str]] = {
-    # Database columns.
-    "apps/accounts/models.py": {"because"},
-    "apps/approvals/models.py": {"because", "deed"},
-    "apps/communications/chat_models.py": {"said"},
-    "apps/communications/maintenance_models.py": {"given"},
-    "apps/communications/models.py": {"way"},
-    "apps/deployments/models.py": {"found"},
-    "apps/detection/models.py": {"told"},
-    "apps/postmortems/models.py": {"chosen"},
     # Enum members named after their stored or released value.
     "apps/drills/models.py": {"TROUBLE"},
     "apps/playbooks/documents/line_report.py": {"KEPT"},
     "apps/rollbacks/states.py": {"ASKED"},
     # Attributes named after their key in stored JSON.
     "apps/approvals/rules/evaluation.py": {"because"},
-    "apps/rollbacks/advice/ranking.py": {"way"},
-    "apps/rollbacks/planning/applicable_steps.py": {"because"},
     "apps/rollbacks/planning/plan_types.py": {"because"},
     "apps/rollbacks/planning/schema_compatibility.py": {"because"},
     "apps/timeline/anchors/webhooks.py": {"trouble"},

@@ -43,7 +43,7 @@ def test_unfreeze_requires_two_people(production: Environment, ivo: Person, ada:
     assert output == "Rollbacks for all services are no longer frozen.\nNo runs will resume automatically.\n"
     assert not is_frozen(production)
     assert Freeze.objects.get().lifted_by is None
-    assert not Vote.ever.exists(), "naming Ada must not record an approval in her name"
+    assert not Vote.all_objects.exists(), "naming Ada must not record an approval in her name"
     event_text = Event.objects.get(kind="freeze.lifted").text
     assert f"Approved by the command-line operator (requester: {ivo.name}, named approver: {ada.name})" in event_text
 

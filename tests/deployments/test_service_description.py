@@ -27,10 +27,10 @@ def test_dependency_line_is_parsed(line: str, expected: DependencySpec) -> None:
 
 def test_readded_components_keep_their_identity(production, ada) -> None:
     service = production.service
-    change_service(service, by=ada, parts=["Share links", "Tasks"])
+    change_service(service, by=ada, components=["Share links", "Tasks"])
     components = service_description.list_components(service)
-    change_service(service, by=ada, parts=["Tasks"])
-    change_service(service, by=ada, parts=["Tasks", "Share links"])
+    change_service(service, by=ada, components=["Tasks"])
+    change_service(service, by=ada, components=["Tasks", "Share links"])
     assert service_description.list_components(service) == components[::-1]
 
 
@@ -63,7 +63,7 @@ def test_dependencies_omit_services_hidden_from_viewer(production, mavericks, ad
         production.service, by=ada, dependencies=[DependencySpec(service=hidden), DependencySpec(name="PDFKit")]
     )
     role = changes.create_role(mavericks, by=SYSTEM, name="Guest")
-    changes.set_grant(role, production.service, rights=["see", "see_internal"], by=SYSTEM)
+    changes.set_grant(role, production.service, permission_codes=["see", "see_internal"], by=SYSTEM)
     guest = PersonFactory(organisation=mavericks, name="Gus", roles=["guest"])
     assert [str(dependency) for dependency in service_description.list_dependencies(production.service, guest)] == [
         "PDFKit"

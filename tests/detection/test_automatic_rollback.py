@@ -12,7 +12,7 @@ from apps.communications.notifications import alert_paging
 from apps.communications.notifications.delivery import deliver_due
 from apps.deployments.models import Deployment, Environment
 from apps.detection import alert_rules, pre_approvals, user_reports, verdicts, watch_polling, watches
-from apps.detection.alarms import raise_alarm
+from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
@@ -115,10 +115,12 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
 
 
 def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -> None:
-    raise_alarm(calm_scenario.environment, title="Slow", description="Alerts: some requests are slow", severity="P2")
+    record_detection(
+        calm_scenario.environment, title="Slow", description="Alerts: some requests are slow", severity="P2"
+    )
     assert alert_paging.page_on_call() == 1, "a P2 notifies only the chat"
     IncidentDetection.objects.update(raised_at=database_now() - timedelta(hours=3))
-    raise_alarm(calm_scenario.environment, title="Down", description="Alerts: no responses", severity="P0")
+    record_detection(calm_scenario.environment, title="Down", description="Alerts: no responses", severity="P0")
     assert alert_paging.page_on_call() == 2
     page = Notification.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
     assert page.text.startswith("P0 ")

@@ -22,14 +22,14 @@ def amy(environment):
 
 @pytest.fixture
 def components(environment):
-    change_service(environment.service, by=SYSTEM, parts=["Share links", "Notifications"])
+    change_service(environment.service, by=SYSTEM, components=["Share links", "Notifications"])
     return list_components(environment.service)
 
 
 def test_stakeholders_see_affected_components_but_not_clients(
     environment, components, ian, stella, api_client_for
 ) -> None:
-    incident = IncidentFactory(environment=environment, parts=components[:1])
+    incident = IncidentFactory(environment=environment, components=components[:1])
     clients = terms.set_clients(environment.organisation, by=SYSTEM, names=["Kestrel Post", "Northbank"])
     mark_affected(incident, by=ian, clients=clients[:1])
     assert get_affected_names(incident) == (["Share links"], ["Kestrel Post"])
@@ -45,7 +45,7 @@ def test_stakeholders_see_affected_components_but_not_clients(
 def test_component_of_another_service_is_rejected(environment, components, ian) -> None:
     other_environment = create_production_environment(environment.organisation, slug="other")
     with pytest.raises(InvalidInputError, match="different service"):
-        mark_affected(IncidentFactory(environment=other_environment), by=ian, parts=components)
+        mark_affected(IncidentFactory(environment=other_environment), by=ian, components=components)
 
 
 def test_components_can_be_set_on_declaration_and_later(environment, components, ian, browser_for) -> None:

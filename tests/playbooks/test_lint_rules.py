@@ -252,7 +252,7 @@ def test_approver_role_without_restore_permission_is_reported() -> None:
         text = f"approvals: {{all_of: [{role}]}}\n{steps}"
         return [
             finding.message
-            for finding in get_findings(text, OrganisationContext(rights=permissions))
+            for finding in get_findings(text, OrganisationContext(permissions_by_role=permissions))
             if finding.code == "may_not_approve"
         ]
 

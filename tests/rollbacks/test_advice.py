@@ -63,7 +63,7 @@ def test_answers_determine_severity_and_timed_recovery_options(incident):
     assert offer.minutes == 8  # ROLLBACK_PLAYBOOK allows 5 minutes for approval and 3 for the run
     assert offer.lost == "38 links stop opening"
     assert (rollback_option.in_time, rollback_option.matrix_selected) == (True, True)
-    assert {option.offer.way for option in other_options} == {"hotfix", "later"}
+    assert {option.offer.strategy for option in other_options} == {"hotfix", "later"}
 
 
 def test_playbook_of_another_service_is_not_recommended_or_default(incident):

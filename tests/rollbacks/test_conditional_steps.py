@@ -61,7 +61,7 @@ def test_conditions_omit_steps_and_keep_on_off_steps_paired(
 ) -> None:
     definition, omitted = select_steps(parse(PLAYBOOK_HEADER + steps), FACTS)
     assert [step.name for step in definition.steps] == expected_steps
-    assert [omitted_step.because for omitted_step in omitted] == expected_reasons
+    assert [omitted_step.reason for omitted_step in omitted] == expected_reasons
 
 
 def test_plan_left_without_changing_steps_is_rejected_with_reasons() -> None:

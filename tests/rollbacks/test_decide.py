@@ -64,7 +64,7 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
             make_run(make_step(attempts=make_attempts("conflict", message="outcome unknown"))),
             AskOperator(1, "outcome unknown"),
         ),
-        (make_run(make_step(attempts=make_attempts("conflict"), allowed_after=1)), Send(1, "")),
+        (make_run(make_step(attempts=make_attempts("conflict"), last_reviewed_attempt=1)), Send(1, "")),
         (
             make_run(make_step(attempts=make_attempts("rejected", needs_operator=True, message="x"))),
             AskOperator(1, "x"),
@@ -106,17 +106,17 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
             Reconcile(1),
         ),
         (make_run(make_step(state="unknown"), state="needs_operator"), Idle()),
-        (make_run(make_step(state="pending", agreement="needed")), RequestApproval(1)),
-        (make_run(make_step(state="pending", agreement="asked")), Idle()),
-        (make_run(make_step(state="pending", agreement="granted")), BeginStep(1)),
-        (make_run(make_step(state="pending", agreement="refused", message="no")), AskOperator(1, "no")),
-        (make_run(make_step(kind="gate", state="pending", agreement="needed")), RequestApproval(1)),
-        (make_run(make_step(kind="gate", state="pending", agreement="granted")), PassGate(1)),
+        (make_run(make_step(state="pending", approval_state="needed")), RequestApproval(1)),
+        (make_run(make_step(state="pending", approval_state="asked")), Idle()),
+        (make_run(make_step(state="pending", approval_state="granted")), BeginStep(1)),
+        (make_run(make_step(state="pending", approval_state="refused", message="no")), AskOperator(1, "no")),
+        (make_run(make_step(kind="gate", state="pending", approval_state="needed")), RequestApproval(1)),
+        (make_run(make_step(kind="gate", state="pending", approval_state="granted")), PassGate(1)),
         (
-            make_run(make_step(kind="gate", state="succeeded", agreement="granted"), make_step(2, "pending")),
+            make_run(make_step(kind="gate", state="succeeded", approval_state="granted"), make_step(2, "pending")),
             BeginStep(2),
         ),
-        (make_run(make_step(state="running"), make_step(2, "pending", agreement="needed")), Send(1, "")),
+        (make_run(make_step(state="running"), make_step(2, "pending", approval_state="needed")), Send(1, "")),
         (
             make_run(make_step(state="pending"), make_step(2, "pending", kind="check", to_count=True)),
             CountBaselineRows(2),
@@ -127,13 +127,13 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
         ),
         (make_run(make_step(kind="check", uncounted="x", on_failure="continue")), Fail(1, COMPARE_MANUALLY_MESSAGE)),
         (make_run(make_step(kind="check", uncounted="x")), AskOperator(1, COMPARE_MANUALLY_MESSAGE)),
-        (make_run(make_step(state="skipped", agreement="asked"), make_step(2, "pending")), BeginStep(2)),
-        (make_run(make_step(state="pending", agreement="needed"), pause_requested=True), Finish("paused")),
+        (make_run(make_step(state="skipped", approval_state="asked"), make_step(2, "pending")), BeginStep(2)),
+        (make_run(make_step(state="pending", approval_state="needed"), pause_requested=True), Finish("paused")),
         (
-            make_run(make_step(state="pending", agreement="asked"), cancel_requested=True, state="cancelling"),
+            make_run(make_step(state="pending", approval_state="asked"), cancel_requested=True, state="cancelling"),
             Finish("cancelled"),
         ),
-        (make_run(make_step(state="pending", agreement="refused"), state="needs_operator"), Idle()),
+        (make_run(make_step(state="pending", approval_state="refused"), state="needs_operator"), Idle()),
     ],
 )
 def test_decide_returns_expected_next_action(snapshot: RunSnapshot, decision: object) -> None:
@@ -142,13 +142,15 @@ def test_decide_returns_expected_next_action(snapshot: RunSnapshot, decision: ob
 
 @given(
     kind=st.sampled_from(["action", "check", "human", "gate"]),
-    agreement=st.sampled_from(["needed", "asked", "refused"]),
+    approval_state=st.sampled_from(["needed", "asked", "refused"]),
     before=st.lists(st.sampled_from(["succeeded", "skipped"]), max_size=3),
     asked_to=st.sampled_from(["", "pause", "cancel"]),
 )
-def test_unapproved_step_never_begins(kind: str, agreement: str, before: list[str], asked_to: str) -> None:
+def test_unapproved_step_never_begins(kind: str, approval_state: str, before: list[str], asked_to: str) -> None:
     finished_steps = [make_step(position, state) for position, state in enumerate(before, start=1)]
-    unapproved_step = make_step(len(finished_steps) + 1, "pending", kind=kind, agreement=agreement, message="No.")
+    unapproved_step = make_step(
+        len(finished_steps) + 1, "pending", kind=kind, approval_state=approval_state, message="No."
+    )
     snapshot = make_run(
         *finished_steps,
         unapproved_step,
@@ -162,7 +164,7 @@ def test_unapproved_step_never_begins(kind: str, agreement: str, before: list[st
 
 def test_rejected_step_approval_compensates_and_fails_with_reason() -> None:
     succeeded_step = make_step(1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"))
-    rejected_step = make_step(2, "pending", agreement="refused", message="Rejected by Tess.")
+    rejected_step = make_step(2, "pending", approval_state="refused", message="Rejected by Tess.")
     assert decide(make_run(succeeded_step, rejected_step, compensating=True), NOW) == Undo(1, "")
     compensated_step = replace(succeeded_step, compensated=True)
     assert decide(make_run(compensated_step, rejected_step, compensating=True), NOW) == Finish(
@@ -194,7 +196,7 @@ def test_optional_step_is_retried_until_deadline() -> None:
     )
     assert decide(make_run(optional_step), NOW - timedelta(seconds=1)) == Send(1, "")
     assert decide(make_run(optional_step), NOW) == Fail(1, "Unavailable.")
-    assert decide(make_run(replace(optional_step, allowed_after=1)), NOW) == Send(1, ""), (
+    assert decide(make_run(replace(optional_step, last_reviewed_attempt=1)), NOW) == Send(1, ""), (
         "an operator's retry overrides the deadline"
     )
     assert decide(make_run(replace(optional_step, attempts={})), NOW) == Send(1, ""), "the first attempt is always made"
@@ -206,7 +208,7 @@ def test_failed_compensation_needs_operator() -> None:
         1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"), put_back=rejected_attempts
     )
     assert decide(make_run(stuck_step, make_step(2, "failed"), compensating=True), NOW) == AskOperator(1, "No.")
-    retried_step = replace(stuck_step, allowed_after=1)
+    retried_step = replace(stuck_step, last_reviewed_attempt=1)
     assert decide(make_run(retried_step, make_step(2, "failed"), compensating=True), NOW) == Undo(1, "")
 
 

@@ -109,20 +109,20 @@ def test_recommends_rollback_or_hotfix_with_reason(
 ):
     # The default rollback offer takes 8 minutes: 5 for approval and 3 to run.
     recommendation = rank_offers([make_rollback_offer(), make_hotfix_offer(fix_minutes)], judgement, minutes_left)
-    assert recommendation.recommended.offer.way == expected_option
+    assert recommendation.recommended.offer.strategy == expected_option
     assert recommendation.reason.startswith(expected_reason)
 
 
 def test_hotfix_is_recommended_without_matching_playbook():
     recommendation = rank_offers([make_hotfix_offer(None)])
-    assert recommendation.recommended.offer.way == "hotfix"
+    assert recommendation.recommended.offer.strategy == "hotfix"
     assert recommendation.reason.startswith("A fix has no ETA and no rollback playbook is available.")
 
 
 def test_timely_fix_beats_certain_data_loss_unless_matrix_chooses_restore():
     restore = make_rollback_offer("restore", data_loss=DataLoss.ALWAYS)
     offers = [restore, make_hotfix_offer(minutes=30)]
-    assert rank_offers(offers).recommended.offer.way == "hotfix"
+    assert rank_offers(offers).recommended.offer.strategy == "hotfix"
     matrix_selects_restore = make_judgement(Recommendation.THIS, "restore")
     assert rank_offers(offers, matrix_selects_restore).recommended.offer.playbook == "restore"
 

@@ -332,7 +332,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         settings={"channel": "incidents"},
         credentials={"bot_token": "t"},
     )
-    route_fields = {"name": "Partners", "audience": "internal", "moment": "by_hand", "connection": chat}
+    route_fields = {"name": "Partners", "audience": "internal", "timing": "by_hand", "connection": chat}
     route = create_route(tenant.organisation, by=superuser, **route_fields)
     update = post_update(incident, by=actor, audience="internal", text="We look.")
     document = create_from_upload(

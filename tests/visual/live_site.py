@@ -42,7 +42,7 @@ PAGE_TEMPLATE = """{% extends "base.html" %}{% block title %}Live{% endblock %}{
 {% endblock %}"""
 PROGRESS_TEMPLATE = """<section id="progress" data-rollback-state="running"><h2>Progress</h2>
 <p id="event-number">Event {{ seq }}</p>{% mark "running" %}
-{% at now "seconds" %}<details><summary>More</summary><p>What happened at {{ seq }}</p></details>
+{% timestamp now "seconds" %}<details><summary>More</summary><p>What happened at {{ seq }}</p></details>
 <details class="card fold-on-phone" data-open="always"><summary><h2>Why now</h2></summary><p>It is down</p></details>
 <details class="card fold-on-phone"><summary><h2>What is lost</h2></summary><p>Nothing</p></details></section>"""
 CSP = "default-src 'self'; img-src 'self' data:; object-src 'none'; base-uri 'none'; frame-ancestors 'none'"

@@ -10,7 +10,7 @@ import time_machine
 from django.template import engines
 from django.utils import timezone
 
-from rollback_portal.templatetags import bars, charts, marks, times, words
+from rollback_portal.templatetags import bars, charts, formatting, marks, times
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 
@@ -40,17 +40,17 @@ def render(template: str, **context: object) -> str:
     ],
 )
 def test_duration_formatting(seconds: object, expected: str) -> None:
-    assert words.duration(seconds) == expected
+    assert formatting.duration(seconds) == expected
 
 
 def test_duration_accepts_timedelta_and_clamps_at_zero() -> None:
-    assert words.duration(timedelta(seconds=70)) == "1m 10s"
-    assert words.duration(timedelta(seconds=-3)) == "0s"
+    assert formatting.duration(timedelta(seconds=70)) == "1m 10s"
+    assert formatting.duration(timedelta(seconds=-3)) == "0s"
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(168, "2:48"), (0, "0:00"), (3768, "1:02:48"), (-5, "0:00")])
 def test_clock_pads_seconds_to_two_digits(seconds: int, expected: str) -> None:
-    assert words.format_clock(seconds) == expected
+    assert formatting.format_clock(seconds) == expected
 
 
 @pytest.mark.parametrize(
@@ -81,14 +81,14 @@ def test_future_timestamp_is_formatted_with_in_prefix() -> None:
 
 def test_at_tag_includes_iso_datetime_attribute() -> None:
     assert (
-        render("{% at moment %}", moment=NOW)
+        render("{% timestamp moment %}", moment=NOW)
         == '<relative-time datetime="2026-08-18T04:14:48Z" data-style="time">14:14 AEST</relative-time>'
     )
-    assert render("{% at moment %}", moment=None) == "–"
+    assert render("{% timestamp moment %}", moment=None) == "–"
 
 
 def test_invisible_and_bidi_characters_are_shown_as_code_points() -> None:
-    assert words.visible("v2.30\u202e4\u0000\u200b\tok\n") == "v2.30␣U+202E4␣U+0000␣U+200B\tok\n"
+    assert formatting.visible("v2.30\u202e4\u0000\u200b\tok\n") == "v2.30␣U+202E4␣U+0000␣U+200B\tok\n"
 
 
 def test_visible_filter_escapes_html() -> None:
@@ -100,7 +100,7 @@ def test_visible_filter_escapes_html() -> None:
     ("name", "expected"), [("Priya Nair", "PN"), ("Mia del Castellano", "MC"), ("root", "R"), ("", "?")]
 )
 def test_initials(name: str, expected: str) -> None:
-    assert words.initials(name) == expected
+    assert formatting.initials(name) == expected
 
 
 def test_plural_filter_includes_count() -> None:
@@ -126,7 +126,7 @@ def test_step_states_have_distinct_shapes() -> None:
 
 
 def test_mark_renders_icon_and_label() -> None:
-    html = render('{% mark "needs_operator" of="rollback" %}')
+    html = render('{% mark "needs_operator" kind="rollback" %}')
     assert "#mark-person" in html
     assert "Action needed" in html
 

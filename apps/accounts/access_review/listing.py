@@ -38,7 +38,7 @@ class AccessEntry:
     person: Holder
     roles: tuple[str, ...]
     permissions: frozenset[str]
-    places: tuple[tuple[str, str], ...]  # (scope, permission)
+    scoped_permissions: tuple[tuple[str, str], ...]  # (scope, permission)
     factors: tuple[str, ...]
     tokens: Sequence[Token]
 
@@ -55,7 +55,9 @@ class AccessEntry:
     @property
     def is_privileged(self) -> bool:
         """Whether the person can administer or approve in any scope."""
-        return bool(PRIVILEGED_PERMISSIONS & (self.permissions | {permission for _, permission in self.places}))
+        return bool(
+            PRIVILEGED_PERMISSIONS & (self.permissions | {permission for _, permission in self.scoped_permissions})
+        )
 
     @cached_property
     def permission_labels(self) -> list[str]:
@@ -116,7 +118,7 @@ def as_json(entry: AccessEntry) -> dict[str, Any]:
         "email": entry.person.email,
         "roles": list(entry.roles),
         "rights": sorted(entry.permissions),
-        "rights_in_places": [{"place": scope, "right": permission} for scope, permission in entry.places],
+        "rights_in_places": [{"place": scope, "right": permission} for scope, permission in entry.scoped_permissions],
         "last_sign_in": format_timestamp(entry.last_sign_in),
         "second_factors": list(entry.factors),
         "tokens": [_token_as_json(token) for token in entry.tokens],
@@ -134,7 +136,7 @@ def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
         yield {
             **{name: payload[name] for name in ("name", "email")},
             **{name: "; ".join(payload[name]) for name in ("roles", "rights", "second_factors", "remarks")},
-            "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.places),
+            "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.scoped_permissions),
             "last_sign_in": payload["last_sign_in"] or "",
             "tokens": str(len(entry.tokens)),
             "oldest_token": (format_timestamp(entry.tokens[0].created_at) or "") if entry.tokens else "",
@@ -148,7 +150,7 @@ def compute_digest(entries: Sequence[AccessEntry]) -> str:
             str(entry.person.pk),
             entry.roles,
             sorted(entry.permissions),
-            entry.places,
+            entry.scoped_permissions,
             entry.factors,
             [str(token.pk) for token in entry.tokens],
         ]

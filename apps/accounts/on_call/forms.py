@@ -82,7 +82,7 @@ def _rebase_on_current_shift(rotation: Rotation) -> tuple[list[Any], date]:
 
     Saving these values unchanged leaves the schedule as it is.
     """
-    person_ids = [turn.person_id for turn in rotation.members.all()]
+    person_ids = [member.person_id for member in rotation.members.all()]
     shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
     current_index = shift.number % len(person_ids) if person_ids else 0
     return person_ids[current_index:] + person_ids[:current_index], shift.starts_at.date()

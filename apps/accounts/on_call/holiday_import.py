@@ -47,10 +47,17 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
         days, name = parse_date_range(day_text, context.date_order)
         if cells.get("until"):
             days = expand_date_range(days[0], parse_date(cells["until"], context.date_order), day_text)
-        name, worked = normalise_whitespace(cells.get("name", "") or name), _parse_boolean(cells.get("worked", ""))
+        name, is_working_day = (
+            normalise_whitespace(cells.get("name", "") or name),
+            _parse_boolean(cells.get("worked", "")),
+        )
         if len(name) > 120 or not name.isprintable():
             raise ParseError("The name must be a single line of at most 120 characters.")
-        new_days = [day for day in days if day >= today and day not in calendar.closed and day not in calendar.worked]
+        new_days = [
+            day
+            for day in days
+            if day >= today and day not in calendar.closed and day not in calendar.extra_working_days
+        ]
         date_range = f"{days[0]} to {days[-1]}" if len(days) > 1 else str(days[0])
         if new_days:
             skip_reason = ""
@@ -58,13 +65,13 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
             skip_reason = "Date is in the past." if days[-1] < today else "Already in the calendar."
         if (
             new_days
-            and not worked
+            and not is_working_day
             and calendar.public_holidays is not None
             and all(day in calendar.public_holidays for day in new_days)
         ):
             skip_reason = f"Already a public holiday in {calendar.region}."
-        summary = f"{date_range} {name or 'Closed'}{' (working day)' if worked else ''}"
-        return ImportEntry((days[0], days[-1]), summary, [(day, name, worked) for day in new_days], skip_reason)
+        summary = f"{date_range} {name or 'Closed'}{' (working day)' if is_working_day else ''}"
+        return ImportEntry((days[0], days[-1]), summary, [(day, name, is_working_day) for day in new_days], skip_reason)
 
     return parse_row
 
@@ -73,13 +80,15 @@ def add_holidays(context: ImportContext, entries: Sequence[Sequence[HolidayRow]]
     """Add the imported days to the organisation's existing ones."""
     existing_holidays = Holiday.objects.filter(organisation=context.organisation)
     days = {holiday.day: (holiday.name, holiday.is_working_day) for holiday in existing_holidays}
-    days |= {day: (name, worked) for day, name, worked in chain.from_iterable(entries) if day not in days}
+    days |= {
+        day: (name, is_working_day) for day, name, is_working_day in chain.from_iterable(entries) if day not in days
+    }
     set_calendar(
         context.organisation,
         by=context.by,
         region=context.organisation.holiday_region,
-        closed=[(day, name) for day, (name, worked) in days.items() if not worked],
-        worked=[day for day, (_, worked) in days.items() if worked],
+        closed=[(day, name) for day, (name, is_working_day) in days.items() if not is_working_day],
+        extra_working_days=[day for day, (_, is_working_day) in days.items() if is_working_day],
     )
     return "Due dates in business days now take these dates into account."
 

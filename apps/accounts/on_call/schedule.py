@@ -40,11 +40,11 @@ class RoleContacts(NamedTuple):
 
 def list_rotations(organisation_id: Any) -> list[Rotation]:
     """Return the rotations in duty order, with members and unexpired overrides prefetched. Three queries."""
-    turns = RotationMember.objects.select_related("person")
+    members = RotationMember.objects.select_related("person")
     overrides = OnCallOverride.objects.filter(ends_at__gt=timezone.now()).select_related("person")
     queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role")
     prefetched = queryset.prefetch_related(
-        Prefetch("members", turns, to_attr="order"), Prefetch("overrides", overrides, to_attr="covered")
+        Prefetch("members", members, to_attr="order"), Prefetch("overrides", overrides, to_attr="covered")
     )
     return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
 
@@ -81,7 +81,7 @@ def list_upcoming_shifts(rotation: Any, now: datetime) -> list[tuple[Shift, Pers
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
     """Return the person scheduled for a shift, skipping inactive members, or None."""
-    people = [turn.person for turn in rotation.order]
+    people = [member.person for member in rotation.order]
     candidates = [people[(shift.number + offset) % len(people)] for offset in range(len(people))]
     return next((person for person in candidates if person.active), None)
 

@@ -40,12 +40,12 @@ class BusinessCalendar:
 
     region: str
     closed: dict[date, str]
-    worked: frozenset[date]
+    extra_working_days: frozenset[date]
     public_holidays: Any
 
     def is_business_day(self, day: date) -> bool:
         """Return whether `day` is a business day. Custom days take precedence over public holidays."""
-        if day in self.worked:
+        if day in self.extra_working_days:
             return True
         if day in self.closed:
             return False
@@ -59,7 +59,9 @@ class BusinessCalendar:
             day = since + timedelta(days=offset)
             if day in self.closed:
                 yield DayOff(day, self.closed[day], is_custom=True)
-            elif self.public_holidays is not None and day in self.public_holidays and day not in self.worked:
+            elif (
+                self.public_holidays is not None and day in self.public_holidays and day not in self.extra_working_days
+            ):
                 yield DayOff(day, str(self.public_holidays[day]))
 
 
@@ -69,7 +71,7 @@ def get_calendar(organisation: Organisation) -> BusinessCalendar:
     return BusinessCalendar(
         region=organisation.holiday_region,
         closed={holiday.day: holiday.name or "Closed" for holiday in custom_days if not holiday.is_working_day},
-        worked=frozenset(holiday.day for holiday in custom_days if holiday.is_working_day),
+        extra_working_days=frozenset(holiday.day for holiday in custom_days if holiday.is_working_day),
         public_holidays=_get_public_holidays(organisation.holiday_region) if organisation.holiday_region else None,
     )
 
@@ -97,7 +99,7 @@ def set_calendar(
     by: Actor,
     region: str,
     closed: Sequence[tuple[date, str]],
-    worked: Sequence[date],
+    extra_working_days: Sequence[date],
 ) -> BusinessCalendar:
     """Set the holiday region, the additional days off and the days that are worked despite being free.
 
@@ -107,11 +109,11 @@ def set_calendar(
     region = region.strip()
     if region:
         _get_public_holidays(region)
-    if len(closed) + len(worked) > MAX_CUSTOM_DAYS:
+    if len(closed) + len(extra_working_days) > MAX_CUSTOM_DAYS:
         raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
     if any(len(name) > 120 or not name.isprintable() for _, name in closed):
         raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
-    if conflicting_days := {day for day, _ in closed} & set(worked):
+    if conflicting_days := {day for day, _ in closed} & set(extra_working_days):
         raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holiday_region = region
@@ -119,11 +121,19 @@ def set_calendar(
     Holiday.objects.filter(organisation=organisation).delete()
     Holiday.objects.bulk_create(
         [Holiday(organisation=organisation, day=day, name=name) for day, name in dict(closed).items()]
-        + [Holiday(organisation=organisation, day=day, is_working_day=True) for day in dict.fromkeys(worked)]
+        + [
+            Holiday(organisation=organisation, day=day, is_working_day=True)
+            for day in dict.fromkeys(extra_working_days)
+        ]
     )
     description = f"public holiday calendar {region}" if region else "Monday to Friday"
     record_event(
-        WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(dict(closed)), worked=len(set(worked))
+        WORKING_DAYS_SET,
+        organisation,
+        by=by,
+        says=description,
+        closed=len(dict(closed)),
+        worked=len(set(extra_working_days)),
     )
     return get_calendar(organisation)
 

@@ -52,7 +52,7 @@ def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
     closed = [(closed_day.day, closed_day.name) for closed_day in body.closed]
     actor = rest_api.get_actor(request)
     return _serialize_calendar(
-        set_calendar(request.organisation, by=actor, region=body.region, closed=closed, worked=body.worked)
+        set_calendar(request.organisation, by=actor, region=body.region, closed=closed, extra_working_days=body.worked)
     )
 
 
@@ -73,5 +73,5 @@ def _serialize_calendar(calendar: BusinessCalendar) -> dict[str, Any]:
     return {
         "region": calendar.region,
         "days_off": [{"day": day_off.day, "name": day_off.name, "own": day_off.is_custom} for day_off in days_off],
-        "worked": sorted(calendar.worked),
+        "worked": sorted(calendar.extra_working_days),
     }

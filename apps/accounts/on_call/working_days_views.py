@@ -49,8 +49,8 @@ class CalendarForm(forms.Form):
 
     def __init__(self, calendar: BusinessCalendar, data: Any = None) -> None:
         closed = "\n".join(f"{day} {name}" for day, name in sorted(calendar.closed.items()))
-        worked = "\n".join(map(str, sorted(calendar.worked)))
-        super().__init__(data, initial={"region": calendar.region, "closed": closed, "worked": worked})
+        extra_working_days = "\n".join(map(str, sorted(calendar.extra_working_days)))
+        super().__init__(data, initial={"region": calendar.region, "closed": closed, "worked": extra_working_days})
 
     def clean_closed(self) -> list[tuple[date, str]]:
         """Return (date, name) pairs."""
@@ -74,7 +74,8 @@ def update_calendar(request: Request) -> HttpResponse:
     form = CalendarForm(get_calendar(request.organisation), request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            set_calendar(request.organisation, by=request.person, **form.cleaned_data)
+            fields = dict(form.cleaned_data)
+            set_calendar(request.organisation, by=request.person, extra_working_days=fields.pop("worked"), **fields)
             messages.success(request, "Working days saved. They apply to new due dates.")
             return redirect("accounts:holidays")
     return _render_page(request, form)

@@ -2,7 +2,7 @@
 
 Use `search_queryset` for database rows, `search_list` for computed rows, and `paginate_history` for a history that is
 too large to count. A list that fits on one page shows neither a search field nor pagination. The templates are
-`templates/parts/_search.html`, `_pagination.html` and `_none_fit.html`.
+`templates/parts/_search.html`, `_pagination.html` and `_no_matches.html`.
 """
 
 from __future__ import annotations

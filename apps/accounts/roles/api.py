@@ -124,7 +124,8 @@ def create_role(request: Request, body: NewRole) -> Status:
     """Administrators only. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.require_person(request)
-    role = changes.create_role(request.organisation, by=actor, **body.model_dump())
+    fields = body.model_dump(exclude={"rights"})
+    role = changes.create_role(request.organisation, by=actor, permission_codes=body.rights, **fields)
     return Status(201, _serialize_role_by_slug(request, role.slug))
 
 
@@ -133,9 +134,8 @@ def change_role(request: Request, slug: str, body: RoleChange) -> dict[str, Any]
     """Permission changes apply from each member's next request."""
     role = _get_role_for_update(request, slug)
     current_fields = {"name": role.name, "duties": role.duties, "rights": role.permission_codes}
-    changes.change_role(
-        role, by=rest_api.require_person(request), **{**current_fields, **body.model_dump(exclude_none=True)}
-    )
+    fields: dict[str, Any] = {**current_fields, **body.model_dump(exclude_none=True)}
+    changes.change_role(role, by=rest_api.require_person(request), permission_codes=fields.pop("rights"), **fields)
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 
@@ -147,7 +147,7 @@ def set_grant(request: Request, slug: str, body: PlaceRights) -> dict[str, Any]:
     if body.environment is not None:
         environments = apps.get_model(ENVIRONMENT_LABEL).objects.filter(service=target)
         target = rest_api.resolve_reference(environments, request, "environment", name=body.environment)
-    changes.set_grant(role, target, rights=body.rights, by=rest_api.require_person(request))
+    changes.set_grant(role, target, permission_codes=body.rights, by=rest_api.require_person(request))
     return {**_serialize_role_by_slug(request, slug), "waits_for": pending_changes_as_json(role)}
 
 

@@ -32,13 +32,13 @@ def create_role(
     by: Person | System,
     slug: str = "",
     duties: str = "",
-    rights: Iterable[str] = (),
+    permission_codes: Iterable[str] = (),
 ) -> Role:
     """Create a role without holders. Raises InvalidInputError for a duplicate slug or an unknown permission."""
     may(by, ADMINISTER, organisation).raise_if_denied()
     _lock_organisation(organisation.pk)
     role = Role(organisation=organisation, name=name.strip(), slug=(slug or slugify(name)).lower(), duties=duties)
-    role.permission_codes = _clean_permissions(rights, ALL_PERMISSIONS)
+    role.permission_codes = _clean_permissions(permission_codes, ALL_PERMISSIONS)
     _validate_role(role)
     role.group = grants.create_group(role)
     try:
@@ -52,7 +52,7 @@ def create_role(
 
 
 @transaction.atomic
-def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by: Person | System) -> Role:
+def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterable[str], by: Person | System) -> Role:
     """Set a role's name, duties and organisation-wide permissions, effective from each holder's next request.
 
     Raises ApplicationError if no administrator would remain. If added permissions need a second approval, nothing
@@ -61,9 +61,9 @@ def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by
     may(by, ADMINISTER, role).raise_if_denied()
     role = _lock_role(role)
     gained_permissions = _get_effective_gain(
-        role, set(_clean_permissions(rights, ALL_PERMISSIONS)) - set(role.permission_codes)
+        role, set(_clean_permissions(permission_codes, ALL_PERMISSIONS)) - set(role.permission_codes)
     )
-    arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(rights)}
+    arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(permission_codes)}
     change = SensitiveChange(
         action="role.change",
         subject=role,
@@ -73,7 +73,7 @@ def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by
     )
     if gained_permissions:
         reject_self_escalation(by, role, gained_permissions)
-    return role if request_second_approval(change, by=by) else _apply_change(role, name, duties, rights, by)
+    return role if request_second_approval(change, by=by) else _apply_change(role, name, duties, permission_codes, by)
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
@@ -83,9 +83,12 @@ def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
     _apply_change(role, arguments["name"], arguments["duties"], arguments["rights"], by)
 
 
-def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by: Person | System) -> Role:
+def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable[str], by: Person | System) -> Role:
     old_name, role.name, role.duties = role.name, name.strip(), duties.strip()
-    old_permissions, role.permission_codes = set(role.permission_codes), _clean_permissions(rights, ALL_PERMISSIONS)
+    old_permissions, role.permission_codes = (
+        set(role.permission_codes),
+        _clean_permissions(permission_codes, ALL_PERMISSIONS),
+    )
     _validate_role(role)
     gained_permissions, lost_permissions = (
         set(role.permission_codes) - old_permissions,
@@ -109,7 +112,7 @@ def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by:
 
 
 @transaction.atomic
-def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | System) -> Grant | None:
+def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: Person | System) -> Grant | None:
     """Set a role's additional permissions in `target`, a service or an environment.
 
     An empty list deletes the grant and returns None. If added permissions need a second approval, the grant is returned
@@ -120,12 +123,12 @@ def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | Sy
     role = _lock_role(role)
     scope_field = "service" if get_model_label(target) == SERVICE_LABEL else "environment"
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first()
-    added_permissions = set(_clean_permissions(rights, SCOPED_PERMISSIONS)) - set(
+    added_permissions = set(_clean_permissions(permission_codes, SCOPED_PERMISSIONS)) - set(
         grant.permission_codes if grant else ()
     )
     reject_self_escalation(by, role, added_permissions)
     gained_permissions = _get_effective_gain(role, added_permissions - set(role.permission_codes))
-    arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(rights)}
+    arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(permission_codes)}
     change = SensitiveChange(
         action="role.grant",
         subject=role,
@@ -133,7 +136,11 @@ def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Person | Sy
         arguments=arguments,
         affected_permissions=gained_permissions,
     )
-    return grant if request_second_approval(change, by=by) else _apply_grant(role, scope_field, target, rights, by)
+    return (
+        grant
+        if request_second_approval(change, by=by)
+        else _apply_grant(role, scope_field, target, permission_codes, by)
+    )
 
 
 def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
@@ -147,13 +154,15 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     _apply_grant(role, arguments["place"], target, arguments["rights"], by)
 
 
-def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str], by: Person | System) -> Grant | None:
+def _apply_grant(
+    role: Role, scope_field: str, target: Any, permission_codes: Iterable[str], by: Person | System
+) -> Grant | None:
     grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
         organisation_id=role.organisation_id, role=role, **{scope_field: target}
     )
     old_permissions, grant.permission_codes = (
         set(grant.permission_codes),
-        _clean_permissions(rights, SCOPED_PERMISSIONS),
+        _clean_permissions(permission_codes, SCOPED_PERMISSIONS),
     )
     if grant.permission_codes:
         grant.save()
@@ -231,11 +240,11 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
     return role
 
 
-def _get_effective_gain(role: Role, rights: Iterable[str]) -> frozenset[str]:
+def _get_effective_gain(role: Role, permission_codes: Iterable[str]) -> frozenset[str]:
     """Return the given permissions, or none if the role has no holders, group mappings or substitutes."""
     referencing_models = (RoleAssignment, GroupMapping, Substitute)
     return (
-        frozenset(rights)
+        frozenset(permission_codes)
         if any(model.objects.filter(role=role).exists() for model in referencing_models)
         else frozenset()
     )
@@ -258,8 +267,8 @@ def _lock_role(role: Role) -> Role:
     return Role.objects.select_for_update(of=["self"], no_key=True).select_related("group").get(pk=role.pk)
 
 
-def _clean_permissions(rights: Iterable[str], allowed: frozenset[str]) -> list[str]:
-    requested_permissions = set(rights)
+def _clean_permissions(permission_codes: Iterable[str], allowed: frozenset[str]) -> list[str]:
+    requested_permissions = set(permission_codes)
     if invalid_permissions := sorted(requested_permissions - allowed):
         permission = invalid_permissions[0]
         problem = "can only be granted organisation-wide" if permission in ALL_PERMISSIONS else "is not a permission"
@@ -278,9 +287,11 @@ def _require_other_admin_role(role: Role) -> None:
         )
 
 
-def _format_permissions(rights: Iterable[str]) -> str:
+def _format_permissions(permission_codes: Iterable[str]) -> str:
     return (
-        "; ".join(PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in set(rights))
+        "; ".join(
+            PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in set(permission_codes)
+        )
         or "none"
     )
 

@@ -37,7 +37,10 @@ def create_role(request: Request) -> HttpResponse:
     form = RoleForm(request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            role = changes.create_role(request.organisation, by=request.person, **form.cleaned_data)
+            fields = dict(form.cleaned_data)
+            role = changes.create_role(
+                request.organisation, by=request.person, permission_codes=fields.pop("rights"), **fields
+            )
             return redirect("accounts:role", role.slug)
     return render(request, "accounts/new_role.html", {"form": form}, status=422)
 
@@ -56,7 +59,8 @@ def update_role(request: Request, slug: str) -> HttpResponse:
     form = RoleForm(request.POST, auto_id="role_%s")
     if form.is_valid():
         with capture_form_errors(form):
-            changes.change_role(role, by=request.person, **form.cleaned_data)
+            fields = dict(form.cleaned_data)
+            changes.change_role(role, by=request.person, permission_codes=fields.pop("rights"), **fields)
             if not list_pending_changes(role):
                 messages.success(request, "Role saved. Changes take effect immediately.")
             return redirect("accounts:role", role.slug)
@@ -70,7 +74,9 @@ def update_grant(request: Request, slug: str) -> HttpResponse:
     form = GrantForm(request.person, request.POST, auto_id="grant_%s")
     if form.is_valid():
         with capture_form_errors(form):
-            changes.set_grant(role, form.cleaned_data["place"], rights=form.cleaned_data["rights"], by=request.person)
+            changes.set_grant(
+                role, form.cleaned_data["place"], permission_codes=form.cleaned_data["rights"], by=request.person
+            )
             return redirect("accounts:role", role.slug)
     return _render_role(request, role, status=422, grant_form=form)
 

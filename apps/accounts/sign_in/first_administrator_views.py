@@ -34,7 +34,7 @@ def set_up(request: HttpRequest, secret: str) -> HttpResponse:
         with capture_form_errors(form):
             first_administrator.set_up(secret, **form.cleaned_data)
             return _sign_in(request, form.cleaned_data["email"], form.cleaned_data["password"])
-    return render(request, "accounts/set_up.html", {"form": form}, status=400 if form.is_bound else 200)
+    return render(request, "accounts/setup.html", {"form": form}, status=400 if form.is_bound else 200)
 
 
 def _sign_in(request: HttpRequest, email: str, password: str) -> HttpResponse:

@@ -42,7 +42,7 @@ def mfa_required(request: Request) -> HttpResponse:
     """Explain that the organisation requires MFA, and offer to set it up."""
     if mfa_policy.may_proceed(request.person):
         return redirect(request.session.get(NEXT_URL_SESSION_KEY, "/"))
-    return render(request, "mfa/owed.html")
+    return render(request, "mfa/setup_required.html")
 
 
 @login_stage_required(stage=AuthenticateStage.key, redirect_urlname="account_login")

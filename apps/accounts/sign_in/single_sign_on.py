@@ -215,7 +215,7 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
         "sso_provider": settings.SINGLE_SIGN_ON,
         "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
     }
-    return render(request, "socialaccount/refused.html", context, status=403)
+    return render(request, "socialaccount/denied.html", context, status=403)
 
 
 def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: dict[str, Any]) -> None:

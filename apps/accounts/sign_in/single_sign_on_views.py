@@ -154,4 +154,4 @@ class CallbackView(OAuth2CallbackView):
 def _render_redirect_page(request: HttpRequest, url: str) -> HttpResponse:
     """Redirect through an intermediate page, because CSP form-action 'self' blocks a direct external redirect."""
     context = {"redirect_url": url, "sso_provider": settings.SINGLE_SIGN_ON}
-    return render(request, "socialaccount/onward.html", context)
+    return render(request, "socialaccount/redirecting.html", context)

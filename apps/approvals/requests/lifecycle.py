@@ -88,10 +88,10 @@ def request_approval(
     rule_reason: str = "",
     service: Any = None,
     environment: Any = None,
-    right: str = "approve",
-    ladder: Sequence[Mapping[str, Any]] = (),
-    told_after: Sequence[str] = (),
-    told_within_minutes: float = 60,
+    required_permission: str = "approve",
+    escalation_policy: Sequence[Mapping[str, Any]] = (),
+    acknowledgement_roles: Sequence[str] = (),
+    acknowledgement_minutes: float = 60,
     by: Person | System | None = None,
     waits: bool = False,
     causes: Mapping[str, str] | None = None,
@@ -99,12 +99,12 @@ def request_approval(
     """Create an approval request for `content`, with one slot per vote that `rule` needs (see `rules.slots`).
 
     - `due_minutes` sets the countdown that people see; `expires_minutes` closes the request.
-    - Voters need the permission `right` in `environment`, in its service or organisation-wide. Without a scope, only
+    - Voters need `required_permission` in `environment`, in its service or organisation-wide. Without a scope, only
       organisation-wide permissions count.
-    - `ladder` is the escalation policy, [{"minutes", "roles"}].
+    - `escalation_policy` has the form [{"minutes", "roles"}].
     - If the rule needs no approval, the request is granted immediately without calling a handler, and the holders of
-      `told_after` must acknowledge it within `told_within_minutes`. With `waits`, it stays open until a person starts
-      it (see `self_approval`).
+      `acknowledgement_roles` must acknowledge it within `acknowledgement_minutes`. With `waits`, it stays open until a
+      person starts it (see `self_approval`).
     - `by` is the actor if the request is made on the requester's behalf.
     - `url` defaults to the request's own page.
     - `causes` maps the IDs of involved people to their involvement, such as “reported it”.
@@ -123,7 +123,7 @@ def request_approval(
         incident_id=getattr(incident, "pk", incident),
         environment=environment,
         service_id=environment.service_id if environment else getattr(service, "pk", service),
-        required_permission=right,
+        required_permission=required_permission,
         requester=requester,
         involved=[UUID(person_id) for person_id in causes or {}],
         causes=dict(causes or {}),
@@ -140,7 +140,9 @@ def request_approval(
     )
     _create_slots(approval_request, slot_roles, now)
     _record_requested_event(approval_request, by=by or requester, incident=incident)
-    _schedule_follow_ups(approval_request, now, ladder if slot_roles else (), told_after, told_within_minutes)
+    _schedule_follow_ups(
+        approval_request, now, escalation_policy if slot_roles else (), acknowledgement_roles, acknowledgement_minutes
+    )
     return approval_request
 
 

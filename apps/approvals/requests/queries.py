@@ -33,7 +33,7 @@ def list_awaiting_vote(person: Person) -> list[ApprovalRequest]:
 
 def list_recent_votes(person: Person) -> list[Vote]:
     """Return the person's latest votes, including withdrawn ones, with their requests."""
-    votes = Vote.ever.filter(person=person).select_related("approval_request__requester").order_by("-cast_at")
+    votes = Vote.all_objects.filter(person=person).select_related("approval_request__requester").order_by("-cast_at")
     return list(votes[:MAX_RECENT_VOTES])
 
 

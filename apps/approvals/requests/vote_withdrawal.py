@@ -21,7 +21,7 @@ def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
     approval_request = ApprovalRequest.objects.select_for_update().get(
         pk=vote.approval_request_id, organisation_id=vote.organisation_id
     )
-    vote = Vote.ever.get(pk=vote.pk, approval_request=approval_request)
+    vote = Vote.all_objects.get(pk=vote.pk, approval_request=approval_request)
     if vote.person_id != by.pk:
         raise ForbiddenError("You can only withdraw your own decision.")
     if vote.withdrawn_at:
@@ -57,7 +57,7 @@ def may_withdraw(vote: Vote, approval_request: ApprovalRequest) -> PermissionRes
 
 def get_own_vote(approval_request: ApprovalRequest, person: Person) -> Vote:
     """Return the person's active vote, or else their last withdrawn one. Raises NotFoundError if there is none."""
-    votes = Vote.ever.filter(approval_request=approval_request, person=person)
+    votes = Vote.all_objects.filter(approval_request=approval_request, person=person)
     vote = votes.filter(withdrawn_at=None).first() or votes.order_by("-withdrawn_at").first()
     if vote is None:
         raise NotFoundError("You have not approved or rejected this request.")

@@ -57,7 +57,7 @@ def vote(
         require_acceptance(approval_request, accepts, confirm)
     recorded_vote = Vote(
         organisation_id=approval_request.organisation_id,
-        slot=assignment.seat,
+        slot=assignment.slot,
         person=by,
         requester_id=approval_request.requester_id,
         content_hash=approval_request.content_hash,

@@ -32,6 +32,12 @@ DEFAULT_DUE_MINUTES = 5
 # makes open requests look outdated.
 AUTOMATIC_ROLLBACK_POLICY_NAME = "An automatic rollback always needs an approval"
 SECOND_PERSON_POLICY_NAME = "What changes production needs a second person"
+# The `SubjectPolicy` attributes that are stored under a different key.
+STORED_POLICY_KEYS = {
+    "required_approvers": "demand",
+    "acknowledgement_roles": "told_after",
+    "escalation_policy": "ladder",
+}
 
 
 @dataclass(frozen=True)
@@ -42,25 +48,35 @@ class SubjectPolicy:
     """
 
     name: str
-    demand: Mapping[str, Any]
+    required_approvers: Mapping[str, Any]
     due_minutes: int | None = None
     expires_minutes: int | None = None
     fallback: bool = False
     floor: bool = False
-    told_after: tuple[str, ...] = ()
-    ladder: tuple[Mapping[str, Any], ...] = ()
+    acknowledgement_roles: tuple[str, ...] = ()
+    escalation_policy: tuple[Mapping[str, Any], ...] = ()
+
+    def as_json(self) -> dict[str, Any]:
+        """Serialize the policy for storage with an approval request."""
+        return {STORED_POLICY_KEYS.get(name, name): value for name, value in asdict(self).items()}
+
+    @classmethod
+    def from_json(cls, payload: Mapping[str, Any]) -> SubjectPolicy:
+        """Rebuild a policy from the output of `as_json`."""
+        attribute_names = {key: name for name, key in STORED_POLICY_KEYS.items()}
+        return cls(**{attribute_names.get(key, key): value for key, value in payload.items()})
 
     def to_candidate(self) -> RuleCandidate:
         return RuleCandidate(
             name=self.name,
-            demand=self.demand,
+            required_approvers=self.required_approvers,
             is_procedure_specific=not self.floor,
             is_subject_policy=True,
             fallback=self.fallback,
             due_minutes=self.due_minutes,
             expires_minutes=self.expires_minutes,
-            told_after=tuple(self.told_after),
-            ladder=tuple(self.ladder),
+            acknowledgement_roles=tuple(self.acknowledgement_roles),
+            escalation_policy=tuple(self.escalation_policy),
         )
 
 
@@ -95,16 +111,16 @@ class ApprovalTerms(ApprovalRequirement):
 class PolicyDecision:
     """The outcome of rule evaluation: required approvers, deadlines, acknowledgers and an explanation.
 
-    See `rules.slots.expand_slots` for the format of `demand`.
+    See `rules.slots.expand_slots` for the format of `required_approvers`.
     """
 
-    demand: Mapping[str, Any]
+    required_approvers: Mapping[str, Any]
     due_minutes: int | None
     expires_minutes: int
-    ladder: tuple[Mapping[str, Any], ...]
-    told_after: tuple[str, ...]
-    told_within_minutes: int
-    right: str
+    escalation_policy: tuple[Mapping[str, Any], ...]
+    acknowledgement_roles: tuple[str, ...]
+    acknowledgement_minutes: int
+    required_permission: str
     name: str
     explanation: str
     situation: Situation
@@ -114,13 +130,13 @@ class PolicyDecision:
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
         return {
-            **cast(ApprovalRequirement, self.demand),
+            **cast(ApprovalRequirement, self.required_approvers),
             "due_minutes": self.due_minutes,
             "expires_minutes": self.expires_minutes,
-            "ladder": [dict(level) for level in self.ladder],
-            "told_after": list(self.told_after),
-            "told_within_minutes": self.told_within_minutes,
-            "right": self.right,
+            "ladder": [dict(level) for level in self.escalation_policy],
+            "told_after": list(self.acknowledgement_roles),
+            "told_within_minutes": self.acknowledgement_minutes,
+            "right": self.required_permission,
             "name": self.name,
             "because": self.explanation,
         }
@@ -131,15 +147,15 @@ class PolicyDecision:
             "rule": self.as_rule(),
             "due_minutes": self.due_minutes,
             "expires_minutes": self.expires_minutes,
-            "right": self.right,
-            "ladder": self.ladder,
-            "told_after": self.told_after,
-            "told_within_minutes": self.told_within_minutes,
+            "required_permission": self.required_permission,
+            "escalation_policy": self.escalation_policy,
+            "acknowledgement_roles": self.acknowledgement_roles,
+            "acknowledgement_minutes": self.acknowledgement_minutes,
         }
 
     @property
     def needs_no_approval(self) -> bool:
-        return not expand_slots(self.demand)
+        return not expand_slots(self.required_approvers)
 
     @property
     def waiving_rule_id(self) -> str:
@@ -152,7 +168,7 @@ class PolicyDecision:
 
     def as_rule(self) -> dict[str, Any]:
         """Return what a request stores: the plan's terms, plus the inputs needed to evaluate it again."""
-        subject_policy = asdict(self.subject_policy) if self.subject_policy else None
+        subject_policy = self.subject_policy.as_json() if self.subject_policy else None
         return {**self.as_plan(), "decided_by": {"situation": self.situation.as_json(), "own": subject_policy}}
 
 
@@ -166,19 +182,21 @@ def evaluate_policy(
     impacts: Iterable[str] = (),
     otherwise: SubjectPolicy | None = None,
     environments: Sequence[Any] = (),
-    right: str = APPROVE,
+    required_permission: str = APPROVE,
 ) -> PolicyDecision:
     """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
     `organisation` is an Organisation or its ID, `procedure` a playbook slug, and `impacts` are keys of `IMPACTS`. Pass
-    the target as `environment`, or several as `environments`. `right` is the permission that voters need if
+    the target as `environment`, or several as `environments`. Voters need `required_permission` if
     `otherwise`, the subject's own policy, decides. If no rule matches, no approval is needed.
     """
     all_environments = (*environments, *([environment] if environment else []))
     scopes = tuple(scope for target in all_environments for scope in get_environment_scopes(target))
     organisation_id = getattr(organisation, "pk", organisation)
     return evaluate_situation(
-        organisation_id, Situation(kind, severity, procedure, scopes, frozenset(impacts), right), otherwise
+        organisation_id,
+        Situation(kind, severity, procedure, scopes, frozenset(impacts), required_permission),
+        otherwise,
     )
 
 
@@ -248,7 +266,7 @@ def _select_with_minimums(
         # Additive approvers alone are not enough.
         primary_roles = [role for role in roles if role.slug not in additive_roles]
         selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
-    has_approvers = selection is not None and expand_slots(selection.demand)
+    has_approvers = selection is not None and expand_slots(selection.required_approvers)
     if (
         situation.changes_production
         and not has_approvers
@@ -321,13 +339,15 @@ def build_policy_decision(
         else ()
     )
     return PolicyDecision(
-        demand=_normalise_requirement(selection.demand if selection else {}),
+        required_approvers=_normalise_requirement(selection.required_approvers if selection else {}),
         due_minutes=winner.due_minutes or defaults.due_minutes,
         expires_minutes=winner.expires_minutes or defaults.expires_minutes or DEFAULT_EXPIRES_MINUTES,
-        ladder=next((candidate.ladder for candidate in considered if candidate.ladder), ()),
-        told_after=winner.told_after,
-        told_within_minutes=winner.told_within_minutes,
-        right=get_vote_permission(situation, decided_by_subject=winner.is_subject_policy),
+        escalation_policy=next(
+            (candidate.escalation_policy for candidate in considered if candidate.escalation_policy), ()
+        ),
+        acknowledgement_roles=winner.acknowledgement_roles,
+        acknowledgement_minutes=winner.acknowledgement_minutes,
+        required_permission=get_vote_permission(situation, decided_by_subject=winner.is_subject_policy),
         name=winner.name,
         explanation=explain_decision(selection, names_by_role),
         situation=situation,
@@ -341,7 +361,7 @@ def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> st
 
     Otherwise it is APPROVE if a rule decided, or the situation's permission if the subject's policy did.
     """
-    return situation.elevated_permission or (situation.right if decided_by_subject else APPROVE)
+    return situation.elevated_permission or (situation.required_permission if decided_by_subject else APPROVE)
 
 
 def _normalise_requirement(requirement: Mapping[str, Any]) -> dict[str, Any]:

@@ -22,20 +22,21 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     ]
     if selection.retained:
         clauses.append(
-            f"“{selection.retained.name}” also requires {format_approvers(selection.retained.demand, names_by_role)}"
+            f"“{selection.retained.name}” also requires "
+            f"{format_approvers(selection.retained.required_approvers, names_by_role)}"
         )
     if selection.overridden:
         clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")
     if selection.insufficient_for_restore:
         clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} is not sufficient for a restore")
     clauses += [
-        f"“{candidate.name}” also requires {format_approvers(candidate.demand, names_by_role)}"
+        f"“{candidate.name}” also requires {format_approvers(candidate.required_approvers, names_by_role)}"
         for candidate in selection.additive_rules
     ]
     differing_rules = [
         candidate
         for candidate in selection.less_strict
-        if expand_slots(candidate.demand) != expand_slots(winner.demand)
+        if expand_slots(candidate.required_approvers) != expand_slots(winner.required_approvers)
     ]
     if weaker_rules := [
         candidate for candidate in differing_rules if rank_requirement(candidate) < rank_requirement(winner)
@@ -51,9 +52,9 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
 def _get_combined_requirement(selection: RuleSelection) -> Mapping[str, Any]:
     """Return the winning rule's requirement, merged with that of the retained rule if there is one."""
     return (
-        merge_requirements(selection.winner.demand, selection.retained.demand)
+        merge_requirements(selection.winner.required_approvers, selection.retained.required_approvers)
         if selection.retained
-        else selection.winner.demand
+        else selection.winner.required_approvers
     )
 
 

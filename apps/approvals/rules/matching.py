@@ -56,7 +56,7 @@ class Situation:
     procedure: str = ""
     scopes: tuple[EnvironmentScope, ...] = ()
     impacts: frozenset[str] = frozenset()
-    right: str = APPROVE  # vote permission, unless `elevated_permission` applies
+    required_permission: str = APPROVE  # vote permission, unless `elevated_permission` applies
     changes_production: bool = False
 
     @property
@@ -80,7 +80,7 @@ class Situation:
             "procedure": self.procedure,
             "places": scopes,
             "impacts": sorted(self.impacts),
-            "right": self.right,
+            "right": self.required_permission,
             "changes_production": self.changes_production,
         }
 
@@ -96,7 +96,7 @@ class Situation:
             procedure=payload["procedure"],
             scopes=scopes,
             impacts=impacts,
-            right=payload["right"],
+            required_permission=payload["right"],
             changes_production=changes_production,
         )
 
@@ -117,7 +117,7 @@ def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
     procedure_impacts = situation.impacts & PROCEDURE_IMPACTS & set(rule.impacts)
     return RuleCandidate(
         name=rule.name,
-        demand=rule.required_approvers,
+        required_approvers=rule.required_approvers,
         is_procedure_specific=bool(rule.procedures or procedure_impacts),
         is_severity_specific=bool(rule.severities),
         is_restore_rule=RESTORE in procedure_impacts,
@@ -125,9 +125,9 @@ def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
         severities=tuple(rule.severities),
         due_minutes=rule.due_minutes,
         expires_minutes=rule.expires_minutes,
-        ladder=tuple(rule.escalation_policy),
-        told_after=tuple(rule.acknowledgement_roles),
-        told_within_minutes=rule.acknowledgement_minutes,
+        escalation_policy=tuple(rule.escalation_policy),
+        acknowledgement_roles=tuple(rule.acknowledgement_roles),
+        acknowledgement_minutes=rule.acknowledgement_minutes,
         reason=rule.reason,
         is_single_operator=bool(rule.required_approvers.get("alone")),
         rule_id=str(rule.pk),

@@ -11,8 +11,8 @@ from apps.approvals.models import Rule
 
 
 def iter_requirements(organisation_id: Any) -> Iterator[RoleRequirement]:
-    """Yield each active rule's requirements: all of `all_of` and `told_after`, one of `any_of`, one per escalation
-    level.
+    """Yield each active rule's requirements: all of `all_of` and `acknowledgement_roles`, one of `any_of`, one per
+    escalation level.
     """
     for rule in Rule.objects.filter(organisation_id=organisation_id, active=True).select_related("environment"):
         source = f"the rule “{rule.name}”"

@@ -29,7 +29,7 @@ class RuleCandidate:
     """A matching rule with its approval requirement, deadlines and specificity."""
 
     name: str
-    demand: Mapping[str, Any] = field(default_factory=dict)
+    required_approvers: Mapping[str, Any] = field(default_factory=dict)
     is_procedure_specific: bool = False
     is_severity_specific: bool = False
     is_restore_rule: bool = False
@@ -39,16 +39,16 @@ class RuleCandidate:
     severities: tuple[str, ...] = ()
     due_minutes: int | None = None
     expires_minutes: int | None = None
-    ladder: tuple[Mapping[str, Any], ...] = ()
-    told_after: tuple[str, ...] = ()
-    told_within_minutes: int = 60
+    escalation_policy: tuple[Mapping[str, Any], ...] = ()
+    acknowledgement_roles: tuple[str, ...] = ()
+    acknowledgement_minutes: int = 60
     reason: str = ""
     is_single_operator: bool = False  # no second person exists; overrides playbooks
     rule_id: str = ""  # empty for the playbook's policy
 
     @property
     def requires_approval(self) -> bool:
-        return bool(expand_slots(self.demand))
+        return bool(expand_slots(self.required_approvers))
 
     @property
     def is_playbook_policy(self) -> bool:
@@ -76,27 +76,31 @@ class RuleSelection:
     retained: RuleCandidate | None = None
 
     @property
-    def demand(self) -> dict[str, Any]:
+    def required_approvers(self) -> dict[str, Any]:
         """The combined requirement of the winner, the retained rule and the additive rules."""
         base_requirement = (
-            merge_requirements(self.winner.demand, self.retained.demand) if self.retained else self.winner.demand
+            merge_requirements(self.winner.required_approvers, self.retained.required_approvers)
+            if self.retained
+            else self.winner.required_approvers
         )
-        added_roles = [role for candidate in self.additive_rules for role in candidate.demand.get("all_of", [])]
+        added_roles = [
+            role for candidate in self.additive_rules for role in candidate.required_approvers.get("all_of", [])
+        ]
         return {**base_requirement, "all_of": list(dict.fromkeys([*base_requirement.get("all_of", []), *added_roles]))}
 
 
 def rank_requirement(candidate: RuleCandidate) -> tuple[int, int]:
     """Return the strictness of the requirement as a sort key: more votes, then fewer eligible roles."""
-    slots = expand_slots(candidate.demand)
+    slots = expand_slots(candidate.required_approvers)
     return len(slots), -sum(len(roles) or UNRESTRICTED_ROLE_COUNT for roles in slots)
 
 
 def strictness_key(candidate: RuleCandidate) -> tuple[Any, ...]:
     """Return the sort key for candidates, where larger is stricter. It is a total order over distinct rules."""
-    slots = sorted(map(sorted, expand_slots(candidate.demand)))
+    slots = sorted(map(sorted, expand_slots(candidate.required_approvers)))
     return (
         *rank_requirement(candidate),
-        len(set(candidate.told_after)),
+        len(set(candidate.acknowledgement_roles)),
         not candidate.is_subject_policy,
         candidate.name,
         slots,
@@ -127,7 +131,7 @@ def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
     insufficient = [
         candidate
         for candidate in remaining
-        if restore_minimum and not satisfies(candidate.demand, restore_minimum.demand)
+        if restore_minimum and not satisfies(candidate.required_approvers, restore_minimum.required_approvers)
     ]
     remaining = [candidate for candidate in remaining if candidate not in insufficient]
     winner = max(remaining, key=strictness_key)
@@ -175,7 +179,13 @@ def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate
         and (candidate.rule_id or candidate.is_playbook_policy)
     ]
     retained = max(counterparts, key=strictness_key, default=None)
-    return retained if retained and winner.requires_approval and not satisfies(winner.demand, retained.demand) else None
+    return (
+        retained
+        if retained
+        and winner.requires_approval
+        and not satisfies(winner.required_approvers, retained.required_approvers)
+        else None
+    )
 
 
 def merge_requirements(requirement_a: Mapping[str, Any], requirement_b: Mapping[str, Any]) -> dict[str, Any]:

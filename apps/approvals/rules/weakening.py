@@ -60,8 +60,8 @@ def _get_requirement(
     """Return the required approvers. A production change needs the default unless a rule waives approval."""
     candidates = [to_candidate(rule, situation) for rule in rules]
     selection = select_rule(candidates)
-    if selection and expand_slots(selection.demand):
-        return selection.demand
+    if selection and expand_slots(selection.required_approvers):
+        return selection.required_approvers
     is_waived = any(candidate.waives_approval for candidate in candidates)
     return default_requirement if _is_production_start(situation) and not is_waived else {}
 

@@ -55,7 +55,7 @@ def approval_request_list(request: Request) -> HttpResponse:
         ),
         "now": database_now(),
     }
-    return render(request, "approvals/questions.html", context)
+    return render(request, "approvals/request_list.html", context)
 
 
 def _list_unreviewed_sessions(request: Request) -> list[break_glass.BreakGlass]:
@@ -85,7 +85,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
             "note": pending_form.get("note", "") if pending_form else "",
         },
     }
-    return render(request, "approvals/question.html", context)
+    return render(request, "approvals/request_detail.html", context)
 
 
 @require_POST

@@ -86,7 +86,7 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
             "reason": pending_form.get("reason", "") if pending_form else "",
         },
     }
-    return render(request, "approvals/alone.html", context)
+    return render(request, "approvals/self_approval.html", context)
 
 
 @require_POST

@@ -144,7 +144,9 @@ def eligible_approvers(request: Request) -> HttpResponse:
             "criteria": criteria,
             "viewer_is_blocking": request.person in approver_preview.blocking_requesters,
         }
-    return render(request, "approvals/authority.html", context, status=422 if form.is_bound and form.errors else 200)
+    return render(
+        request, "approvals/approver_preview.html", context, status=422 if form.is_bound and form.errors else 200
+    )
 
 
 def _get_default_query(environments: Picker) -> dict[str, Any]:

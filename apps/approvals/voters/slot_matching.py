@@ -33,7 +33,7 @@ def choose_slot(
     Ties prefer the voter's own role over substituting, then the slot with the fewest other eligible people. Runs one
     query, or none if there is no choice to make.
     """
-    if len({tuple(candidate.seat.roles) for candidate in candidates}) < 2:
+    if len({tuple(candidate.slot.roles) for candidate in candidates}) < 2:
         return next(iter(candidates), None)
     voter_ids = {voter.person.pk, *(vote.person_id for vote in approval_request.votes.all())}
     holdings = list(
@@ -45,11 +45,11 @@ def choose_slot(
     }
 
     def cost(candidate: SlotAssignment) -> tuple[int, bool, int]:
-        remaining_slots = [people for slot, people in eligible_by_slot.items() if slot != candidate.seat.pk]
+        remaining_slots = [people for slot, people in eligible_by_slot.items() if slot != candidate.slot.pk]
         return (
             len(find_unfillable_slots(remaining_slots)),
             candidate.is_substitute,
-            len(set(eligible_by_slot[candidate.seat.pk])),
+            len(set(eligible_by_slot[candidate.slot.pk])),
         )
 
     return min(candidates, key=cost)

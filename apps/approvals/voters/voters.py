@@ -27,7 +27,7 @@ SELECT p.other FROM perhaps_one_person(%s) p
 class SlotAssignment(NamedTuple):
     """An open approver slot, the role in which a voter would fill it, and whether they act as a substitute."""
 
-    seat: ApproverSlot
+    slot: ApproverSlot
     role: str
     is_substitute: bool = False
 

@@ -73,8 +73,10 @@ def get_mention_policy(request: Request) -> dict[str, Any]:
 def set_mention_policy(request: Request, body: NewLoudness) -> dict[str, Any]:
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    severities = body.model_dump()
-    return serialize_mention_policy(outbox.set_mention_policy(request.organisation, by=request.actor, **severities))
+    policy = outbox.set_mention_policy(
+        request.organisation, by=request.actor, channel_severities=body.everybody, here_severities=body.present
+    )
+    return serialize_mention_policy(policy)
 
 
 class NewGroups(rest_api.Body):

@@ -90,7 +90,7 @@ def as_json(maintenance: Maintenance) -> dict[str, Any]:
         "state": maintenance.stage(timezone.now()),
         "starts_at": format_timestamp(maintenance.starts_at),
         "ends_at": format_timestamp(maintenance.ends_at),
-        "parts": [part.component.name for part in maintenance.components.all()],
+        "parts": [affected.component.name for affected in maintenance.components.all()],
         "window": str(maintenance.window_id) if maintenance.window_id else None,
         "cancelled_at": format_timestamp(maintenance.cancelled_at),
         "html_url": f"{page_url}#maintenance-{maintenance.pk}",

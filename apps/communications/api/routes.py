@@ -60,6 +60,7 @@ def create_notification_rule(request: Request, body: NewRoute) -> Status:
     connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
     service = rest_api.resolve_reference(Service, request, "service", slug=body.service) if body.service else None
     client = rest_api.resolve_reference(Client, request, "client", name=body.client) if body.client else None
+    fields["timing"] = fields.pop("moment")
     route = routes.create_route(
         request.organisation, by=request.actor, connection=connection, service=service, client=client, **fields
     )
@@ -86,8 +87,10 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
     """Oldest first."""
     incident = rest_api.get_or_404(Incident, request, pk=id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    notices = Notification.objects.filter(incident=incident).select_related("connection", "route", "person", "device")
-    return rest_api.paginate(request, notices, order="created_at", render=serialize_notice)
+    notifications = Notification.objects.filter(incident=incident).select_related(
+        "connection", "route", "person", "device"
+    )
+    return rest_api.paginate(request, notifications, order="created_at", render=serialize_notification)
 
 
 def as_json(route: Route) -> dict[str, Any]:
@@ -105,19 +108,19 @@ def as_json(route: Route) -> dict[str, Any]:
     }
 
 
-def serialize_notice(notice: Notification) -> dict[str, Any]:
+def serialize_notification(notification: Notification) -> dict[str, Any]:
     """Serialize an outbox message and its delivery status."""
     return {
-        "id": str(notice.pk),
-        "connection": accounts.get_transport_label(notice),
-        "person": notice.person.email if notice.person else None,
-        "route": notice.route.name if notice.route else None,
-        "update": str(notice.update_id) if notice.update_id else None,
-        "text": notice.text,
-        "state": notice.state,
-        "attempts": notice.attempts,
-        "last_error": notice.last_error,
-        "created_at": format_timestamp(notice.created_at),
-        "delivered_at": format_timestamp(notice.delivered_at),
-        "opened_at": format_timestamp(notice.opened_at),
+        "id": str(notification.pk),
+        "connection": accounts.get_transport_label(notification),
+        "person": notification.person.email if notification.person else None,
+        "route": notification.route.name if notification.route else None,
+        "update": str(notification.update_id) if notification.update_id else None,
+        "text": notification.text,
+        "state": notification.state,
+        "attempts": notification.attempts,
+        "last_error": notification.last_error,
+        "created_at": format_timestamp(notification.created_at),
+        "delivered_at": format_timestamp(notification.delivered_at),
+        "opened_at": format_timestamp(notification.opened_at),
     }

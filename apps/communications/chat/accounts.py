@@ -192,23 +192,25 @@ def get_mention_handles(connection: Connection, people: Iterable[Any]) -> dict[A
     }
 
 
-def get_transport_label(notice: Notification) -> str:
+def get_transport_label(notification: Notification) -> str:
     """Return the name of the notification's connection or device, or "Email" for the portal's email backend."""
-    if notice.connection is not None:
-        return notice.connection.name
-    return notice.device.name if notice.device else "Email"
+    if notification.connection is not None:
+        return notification.connection.name
+    return notification.device.name if notification.device else "Email"
 
 
-def get_recipient_label(notice: Notification) -> str:
+def get_recipient_label(notification: Notification) -> str:
     """Return the name of the notice's channel, or of the recipient if it is a direct message."""
-    if notice.person is not None:
-        return notice.person.name
-    if notice.connection is None:
+    if notification.person is not None:
+        return notification.person.name
+    if notification.connection is None:
         return ""
-    if notice.channel in ("", notice.connection.settings.get("channel")):
-        return notice.channel
-    chat_accounts = ChatAccount.objects.filter(organisation_id=notice.organisation_id, account=notice.channel)
-    return chat_accounts.order_by("-linked_at").values_list("person__name", flat=True).first() or notice.channel
+    if notification.channel in ("", notification.connection.settings.get("channel")):
+        return notification.channel
+    chat_accounts = ChatAccount.objects.filter(
+        organisation_id=notification.organisation_id, account=notification.channel
+    )
+    return chat_accounts.order_by("-linked_at").values_list("person__name", flat=True).first() or notification.channel
 
 
 def get_profile_context(person: Person) -> dict[str, Any]:

@@ -26,7 +26,7 @@ from apps.communications.chat import accounts
 from apps.communications.chat.buttons import build_approval_buttons
 from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
 from apps.communications.outbox.formats import get_chat_provider
-from apps.communications.status_words import PHASES
+from apps.communications.status_labels import PHASES
 from apps.communications.time_format import format_local_time
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
@@ -71,7 +71,7 @@ def schedule_refresh(event: Event) -> int:
 
 def refresh_due() -> int:
     """Edit every due message that is out of date, and return how many were edited. Idempotent."""
-    return sum(_refresh_message(live_notice) for live_notice in _claim_due())
+    return sum(_refresh_message(live_message) for live_message in _claim_due())
 
 
 def compute_fingerprint(message: Message) -> str:
@@ -79,9 +79,9 @@ def compute_fingerprint(message: Message) -> str:
     return hashlib.sha256(repr(replace(message, channel="", thread="", broadcast=False)).encode()).hexdigest()
 
 
-def record_posted_content(notice: Any, message: Message) -> None:
+def record_posted_content(notification: Any, message: Message) -> None:
     """Store the fingerprint of a newly posted message and schedule its first recheck."""
-    live_notices = LiveMessage.objects.filter(notification=notice)
+    live_notices = LiveMessage.objects.filter(notification=notification)
     live_notices.update(content_hash=compute_fingerprint(message), next_check_at=database_now() + RECHECK_INTERVAL)
 
 
@@ -94,57 +94,59 @@ def _claim_due() -> list[LiveMessage]:
             "notification__connection"
         )
         claimed = list(due.order_by("next_check_at")[:BATCH_SIZE])
-        for live_notice in claimed:
-            live_notice.next_check_at = now + LEASE_DURATION
-            live_notice.save(update_fields=["next_check_at"])
+        for live_message in claimed:
+            live_message.next_check_at = now + LEASE_DURATION
+            live_message.save(update_fields=["next_check_at"])
     return claimed
 
 
-def _refresh_message(live_notice: LiveMessage) -> bool:
+def _refresh_message(live_message: LiveMessage) -> bool:
     """Edit the message if it is out of date and schedule the next check or retry. Return True if it was edited."""
-    message, is_final = build_card(live_notice.notification, live_notice.kind)
-    if compute_fingerprint(message) == live_notice.content_hash:
-        _save_result(live_notice, next_check_at=None if is_final else database_now() + RECHECK_INTERVAL)
+    message, is_final = build_card(live_message.notification, live_message.kind)
+    if compute_fingerprint(message) == live_message.content_hash:
+        _save_result(live_message, next_check_at=None if is_final else database_now() + RECHECK_INTERVAL)
         return False
-    outcome = _edit_message(live_notice, message)
+    outcome = _edit_message(live_message, message)
     now = database_now()
     if outcome.kind is OutcomeKind.SUCCEEDED:
         _save_result(
-            live_notice,
+            live_message,
             content_hash=compute_fingerprint(message),
             failures=0,
             next_check_at=None if is_final else now + RECHECK_INTERVAL,
         )
         return True
-    should_give_up = outcome.kind is OutcomeKind.REJECTED or live_notice.failures >= MAX_FAILURES
-    backoff_seconds = BACKOFF_SECONDS[min(live_notice.failures, len(BACKOFF_SECONDS) - 1)]
+    should_give_up = outcome.kind is OutcomeKind.REJECTED or live_message.failures >= MAX_FAILURES
+    backoff_seconds = BACKOFF_SECONDS[min(live_message.failures, len(BACKOFF_SECONDS) - 1)]
     retry_at = now + timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
-    _save_result(live_notice, failures=live_notice.failures + 1, next_check_at=None if should_give_up else retry_at)
+    _save_result(live_message, failures=live_message.failures + 1, next_check_at=None if should_give_up else retry_at)
     return False
 
 
-def _edit_message(live_notice: LiveMessage, message: Message) -> Outcome:
-    notice = live_notice.notification
-    provider = get_chat_provider(notice.connection)
+def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
+    notification = live_message.notification
+    provider = get_chat_provider(notification.connection)
     if provider is None:
-        connection_name = notice.connection.name
+        connection_name = notification.connection.name
         return Outcome(OutcomeKind.REJECTED, f"{connection_name} does not support editing messages.")
-    attempt = AttemptContext(str(notice.pk), str(uuid4()), str(notice.pk), notice.reason, TIMEOUT_SECONDS)
+    attempt = AttemptContext(
+        str(notification.pk), str(uuid4()), str(notification.pk), notification.reason, TIMEOUT_SECONDS
+    )
     try:
-        config = credentials.load_config(notice.connection)
+        config = credentials.load_config(notification.connection)
     except (DecryptionError, EncryptionKeysError) as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
-    addressed_message = replace(message, channel=notice.channel)
-    return provider.update_message(config, notice.external_reference, addressed_message, attempt)
+    addressed_message = replace(message, channel=notification.channel)
+    return provider.update_message(config, notification.external_reference, addressed_message, attempt)
 
 
-def _save_result(live_notice: LiveMessage, **fields: Any) -> None:
+def _save_result(live_message: LiveMessage, **fields: Any) -> None:
     """Save the result if the lease is still held.
 
     If the subject changed meanwhile or another worker took over, force an immediate refresh instead.
     """
-    queryset = LiveMessage.objects.filter(pk=live_notice.pk)
-    if not queryset.filter(next_check_at=live_notice.next_check_at).update(**fields):
+    queryset = LiveMessage.objects.filter(pk=live_message.pk)
+    if not queryset.filter(next_check_at=live_message.next_check_at).update(**fields):
         queryset.update(content_hash="", next_check_at=database_now())
 
 
@@ -160,22 +162,22 @@ TITLE_BY_STATE = {
 VOTE_LABELS = {"approve": "Approved by", "reject": "Rejected by"}
 
 
-def build_card(notice: Notification, kind: str) -> tuple[Message, bool]:
+def build_card(notification: Notification, kind: str) -> tuple[Message, bool]:
     """Return the current content of a self-updating message, and whether that content is final."""
-    if notice.update_id:  # a correction replaces the original text
-        return Message(notice.text, mentions=tuple(notice.mentions)), True
+    if notification.update_id:  # a correction replaces the original text
+        return Message(notification.text, mentions=tuple(notification.mentions)), True
     if kind == LiveMessageKind.INCIDENT:
-        incident = Incident.objects.with_related().select_related("organisation").get(notifications=notice)
-        is_internal = _is_internal_chat(notice.required_connection)
+        incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
+        is_internal = _is_internal_chat(notification.required_connection)
         card = (
-            replace(_build_internal_card(incident), mentions=tuple(notice.mentions))
+            replace(_build_internal_card(incident), mentions=tuple(notification.mentions))
             if is_internal
             else _build_public_card(incident)
         )
         return card, incident.state == IncidentState.RESOLVED
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
-    approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notice)
-    return _build_approval_card(approval_request, notice.required_connection), approval_request.state != "open"
+    approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
+    return _build_approval_card(approval_request, notification.required_connection), approval_request.state != "open"
 
 
 def _build_approval_card(approval_request: ApprovalRequest, connection: Connection) -> Message:

@@ -90,10 +90,12 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         text=pending.fields["text"],
         starts_at=datetime.fromisoformat(pending.fields["starts_at"]),
         ends_at=datetime.fromisoformat(pending.fields["ends_at"]),
-        parts=tuple(UUID(component_id) for component_id in pending.fields["parts"]),
+        component_ids=tuple(UUID(component_id) for component_id in pending.fields["parts"]),
     )
-    component_count = Component.objects.filter(organisation=pending.organisation, pk__in=announcement.parts).count()
-    if announcement.ends_at <= timezone.now() or component_count != len(announcement.parts):
+    component_count = Component.objects.filter(
+        organisation=pending.organisation, pk__in=announcement.component_ids
+    ).count()
+    if announcement.ends_at <= timezone.now() or component_count != len(announcement.component_ids):
         raise ApplicationError(
             "The maintenance window has passed or a component was removed from the status page. Nothing was "
             "published. Create a new announcement."

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db.models import Prefetch
 
-from apps.communications import status_words
+from apps.communications import status_labels
 from apps.communications.models import Maintenance, MaintenanceComponent
 from apps.communications.time_format import format_local_time
 from apps.timeline import icalendar
@@ -28,10 +28,12 @@ class MaintenanceCalendar:
 
 def get_calendar(organisation_id: Any, now: datetime, *, since: datetime) -> MaintenanceCalendar:
     """Return the organisation's maintenance that ends after `since`. Two queries."""
-    parts = MaintenanceComponent.objects.select_related("component").order_by("component__position", "component__name")
+    components = MaintenanceComponent.objects.select_related("component").order_by(
+        "component__position", "component__name"
+    )
     queryset = Maintenance.objects.filter(organisation_id=organisation_id, ends_at__gte=since)
     queryset = queryset.select_related("organisation", "window")
-    entries = list(queryset.prefetch_related(Prefetch("components", parts)).order_by("-starts_at")[:MAX_ENTRIES])
+    entries = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at")[:MAX_ENTRIES])
     by_state: dict[str, list[Maintenance]] = {"under_way": [], "ahead": [], "over": [], "cancelled": []}
     for maintenance in entries:
         by_state[maintenance.stage(now)].append(maintenance)
@@ -45,11 +47,11 @@ def format_announcement(maintenance: Maintenance) -> tuple[str, str]:
         format_local_time(maintenance.organisation, timestamp)
         for timestamp in (maintenance.starts_at, maintenance.ends_at)
     )
-    component_names = ", ".join(part.component.name for part in maintenance.components.all())
-    prefix = status_words.MAINTENANCE_CANCELLED if maintenance.cancelled_at else status_words.MAINTENANCE
+    component_names = ", ".join(affected.component.name for affected in maintenance.components.all())
+    prefix = status_labels.MAINTENANCE_CANCELLED if maintenance.cancelled_at else status_labels.MAINTENANCE
     if maintenance.revision > 1 and not maintenance.cancelled_at:
-        prefix = status_words.MAINTENANCE_CHANGED
-    lines = (f"{since} – {until}", f"{status_words.AFFECTS} {component_names}", maintenance.text)
+        prefix = status_labels.MAINTENANCE_CHANGED
+    lines = (f"{since} – {until}", f"{status_labels.AFFECTS} {component_names}", maintenance.text)
     return f"{prefix}: {maintenance.title}", "\n".join(filter(None, lines))
 
 
@@ -57,7 +59,7 @@ def render_ical(calendar_name: str, entries: Sequence[Maintenance], page_url: st
     """Render maintenance as a subscribable iCalendar feed (RFC 5545). `page_url` is the status page."""
     lines = [f"X-WR-CALNAME:{icalendar.escape_text(calendar_name)}"]
     for maintenance in entries:
-        component_names = ", ".join(part.component.name for part in maintenance.components.all())
+        component_names = ", ".join(affected.component.name for affected in maintenance.components.all())
         lines += [
             "BEGIN:VEVENT",
             f"UID:{maintenance.pk}",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
@@ -49,7 +48,7 @@ def announce(
         return existing
     if policy_decision := approval.get_required_approval(components):
         return approval.request_approval(
-            organisation, asdict(cleaned), components, by=by, policy_decision=policy_decision, window=window
+            organisation, cleaned.as_stored_fields(), components, by=by, policy_decision=policy_decision, window=window
         )
     return publish(organisation, cleaned, by=by, window=window)
 
@@ -69,7 +68,7 @@ def revise(maintenance: Maintenance, announcement: Announcement, *, by: Principa
     if policy_decision := approval.get_required_approval(components):
         return approval.request_approval(
             maintenance.organisation,
-            asdict(cleaned),
+            cleaned.as_stored_fields(),
             components,
             by=by,
             policy_decision=policy_decision,
@@ -107,9 +106,9 @@ def _validate_announcement(
     organisation: Organisation, announcement: Announcement, *, by: Principal
 ) -> tuple[Announcement, list[Component]]:
     """Return the normalised announcement and its components. Raises ForbiddenError or InvalidInputError."""
-    queryset = Component.objects.filter(organisation=organisation, pk__in=announcement.parts)
+    queryset = Component.objects.filter(organisation=organisation, pk__in=announcement.component_ids)
     components = list(queryset.select_related("environment__service"))
-    if not components or len(components) != len(set(announcement.parts)):
+    if not components or len(components) != len(set(announcement.component_ids)):
         raise InvalidInputError("Select the affected status page components.", field="parts")
     _require_permission(by, components)
     if abs(announcement.starts_at - timezone.now()) > MAX_START_OFFSET:
@@ -121,7 +120,7 @@ def _validate_announcement(
         text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
         starts_at=announcement.starts_at,
         ends_at=announcement.ends_at,
-        parts=tuple(sorted(component.pk for component in components)),
+        component_ids=tuple(sorted(component.pk for component in components)),
     ), components
 
 

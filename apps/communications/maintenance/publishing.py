@@ -25,7 +25,17 @@ class Announcement:
     text: str
     starts_at: datetime
     ends_at: datetime
-    parts: tuple[UUID, ...]
+    component_ids: tuple[UUID, ...]
+
+    def as_stored_fields(self) -> dict[str, Any]:
+        """Return the fields under the keys that an approval request stores and hashes."""
+        return {
+            "title": self.title,
+            "text": self.text,
+            "starts_at": self.starts_at,
+            "ends_at": self.ends_at,
+            "parts": self.component_ids,
+        }
 
 
 def publish(
@@ -35,7 +45,7 @@ def publish(
     maintenance = Maintenance.objects.create(
         organisation=organisation, author_id=by.pk, window=window, **get_model_fields(announcement)
     )
-    _set_components(maintenance, announcement.parts)
+    _set_components(maintenance, announcement.component_ids)
     record_event(
         events.MAINTENANCE_ANNOUNCED,
         maintenance,
@@ -52,7 +62,7 @@ def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: P
         setattr(maintenance, name, value)
     maintenance.revision += 1
     maintenance.save()
-    _set_components(maintenance, announcement.parts)
+    _set_components(maintenance, announcement.component_ids)
     record_event(
         events.MAINTENANCE_CHANGED,
         maintenance,

@@ -19,10 +19,10 @@ from apps.detection.models import IncidentDetection
 def page_on_call() -> int:
     """Queue notices for the last hour's alerts on unresolved incidents, once per severity. Return how many."""
     recent_alerts = IncidentDetection.objects.filter(raised_at__gt=Now() - SWEEP_WINDOW, incident__resolved_at=None)
-    return sum(_queue_alert_notices(alert) for alert in recent_alerts.select_related("incident__service"))
+    return sum(_queue_alert_notifications(alert) for alert in recent_alerts.select_related("incident__service"))
 
 
-def _queue_alert_notices(alert: IncidentDetection) -> int:
+def _queue_alert_notifications(alert: IncidentDetection) -> int:
     incident = alert.incident
     headline = f"{alert.severity} {incident.service.name}: {incident.title}"
     text = f"{headline}\n{alert.description}\n{settings.BASE_URL}{incident.get_absolute_url()}"

@@ -22,25 +22,25 @@ def apply_update_correction(event: Event) -> int:
     queryset = Notification.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )
-    notices = [
-        notice
-        for notice in queryset.select_for_update(of=("self",)).select_related("connection")
+    notifications = [
+        notification
+        for notification in queryset.select_for_update(of=("self",)).select_related("connection")
         if old_text
-        and old_text in notice.text
-        and (notice.state == "waiting" or get_chat_provider(notice.required_connection))
+        and old_text in notification.text
+        and (notification.state == "waiting" or get_chat_provider(notification.required_connection))
     ]
-    for notice in notices:
-        notice.text = notice.text.replace(old_text, new_text)
-        notice.save(update_fields=["text"])
-        if notice.state != "waiting":
+    for notification in notifications:
+        notification.text = notification.text.replace(old_text, new_text)
+        notification.save(update_fields=["text"])
+        if notification.state != "waiting":
             # Clearing the fingerprint makes the live message refresh edit the posted message.
             LiveMessage.objects.update_or_create(
-                organisation_id=notice.organisation_id,
-                notification=notice,
+                organisation_id=notification.organisation_id,
+                notification=notification,
                 kind=LiveMessageKind.INCIDENT,
                 defaults={"content_hash": "", "next_check_at": database_now()},
             )
-    return len(notices)
+    return len(notifications)
 
 
 def notify_pagers_of_change(event: Event) -> int:
@@ -50,7 +50,9 @@ def notify_pagers_of_change(event: Event) -> int:
     )
     sent_notices = alert_notices.filter(connection__isnull=False).select_related("connection")
     pagers = {
-        notice.required_connection for notice in sent_notices if not get_chat_provider(notice.required_connection)
+        notification.required_connection
+        for notification in sent_notices
+        if not get_chat_provider(notification.required_connection)
     }
     return sum(
         bool(enqueue(pager, event.text, reason=f"{CORRECTION_PREFIX}{event.pk}", incident=event.incident))

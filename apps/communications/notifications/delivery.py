@@ -65,21 +65,21 @@ def deliver_due() -> int:
     """Queue any missed messages and send those that are due. Return the number delivered. Idempotent."""
     dispatcher.sweep()
     delivered = 0
-    while notice := _claim_next():  # each delivery can unblock later notices
-        delivered += _save_outcome(notice, _send(notice))
+    while notification := _claim_next():  # each delivery can unblock later notices
+        delivered += _save_outcome(notification, _send(notification))
     return delivered
 
 
 def mark_undelivered(connection: Connection, external_reference: str, reason: str) -> None:
     """Mark a notice as failed because the provider accepted it but could not reach the recipient."""
-    notices = Notification.objects.filter(connection=connection, external_reference=external_reference)
-    notices.update(state="given_up", last_error=reason[:500])
+    notifications = Notification.objects.filter(connection=connection, external_reference=external_reference)
+    notifications.update(state="given_up", last_error=reason[:500])
 
 
-def cancel_pending_notices(person: Person, reason: str) -> None:
+def cancel_pending_notifications(person: Person, reason: str) -> None:
     """Give up on all undelivered notices to `person`."""
-    notices = Notification.objects.filter(person=person, state__in=["waiting", "sending"])
-    notices.update(state="given_up", next_attempt_at=None, last_error=reason)
+    notifications = Notification.objects.filter(person=person, state__in=["waiting", "sending"])
+    notifications.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
 def _claim_next() -> Notification | None:
@@ -91,42 +91,44 @@ def _claim_next() -> Notification | None:
             "connection", "approval_request", "device", "person__user", "person__organisation"
         )
         due = due.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now).exclude(_IS_BLOCKED)
-        notice = due.order_by("subscribers", "next_attempt_at", "created_at").first()
-        if notice is not None:
-            notice.unsent = notice.unsent and notice.state == "waiting"  # a crashed worker may have sent it
-            notice.state = "sending"
-            notice.attempts += 1
-            notice.next_attempt_at = now + LEASE_DURATION
-            notice.save(update_fields=["state", "unsent", "attempts", "next_attempt_at"])
-    return notice
+        notification = due.order_by("subscribers", "next_attempt_at", "created_at").first()
+        if notification is not None:
+            notification.unsent = (
+                notification.unsent and notification.state == "waiting"
+            )  # a crashed worker may have sent it
+            notification.state = "sending"
+            notification.attempts += 1
+            notification.next_attempt_at = now + LEASE_DURATION
+            notification.save(update_fields=["state", "unsent", "attempts", "next_attempt_at"])
+    return notification
 
 
-def _renew_lease(notice: Notification) -> bool:
+def _renew_lease(notification: Notification) -> bool:
     """Extend the delivery lease. Return False if another worker has claimed the notice.
 
     Every claim increments `attempts`, so it serves as a fencing token.
     """
-    still_ours = Notification.objects.filter(pk=notice.pk, state="sending", attempts=notice.attempts)
+    still_ours = Notification.objects.filter(pk=notification.pk, state="sending", attempts=notification.attempts)
     return bool(still_ours.update(next_attempt_at=database_now() + LEASE_DURATION))
 
 
-def _send(notice: Notification) -> Outcome:
+def _send(notification: Notification) -> Outcome:
     """Send the notice, unless the provider shows that an earlier attempt delivered it.
 
     Provider and decryption failures are returned as outcomes, not raised. Searching a long channel can outlast the
     lease, so the lease is renewed before anything is sent.
     """
     attempt = AttemptContext(
-        str(notice.pk),
+        str(notification.pk),
         str(uuid4()),
-        str(notice.pk),
-        notice.reason,
+        str(notification.pk),
+        notification.reason,
         TIMEOUT_SECONDS,
-        permit=lambda: _renew_lease(notice),
+        permit=lambda: _renew_lease(notification),
     )
     try:
-        method = get_send_method(notice)
-        if notice.attempts > 1 and method.find_existing and not notice.unsent:
+        method = get_send_method(notification)
+        if notification.attempts > 1 and method.find_existing and not notification.unsent:
             observation = method.find_existing(attempt)
             if observation.seen is ObservedState.DESIRED:
                 permalink = str(observation.readings.get("page") or "")
@@ -137,26 +139,26 @@ def _send(notice: Notification) -> Outcome:
                     external_url=permalink,
                 )
             if observation.seen is ObservedState.UNREADABLE:
-                return _resend_unverified(method, attempt, notice, observation.summary)
+                return _resend_unverified(method, attempt, notification, observation.summary)
         return method.send(attempt)
     except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
 
 
-def _resend_unverified(method: SendMethod, attempt: AttemptContext, notice: Notification, reason: str) -> Outcome:
+def _resend_unverified(method: SendMethod, attempt: AttemptContext, notification: Notification, reason: str) -> Outcome:
     """Handle a failed duplicate check: retry later, or after MAX_LOOKUP_ATTEMPTS resend anyway.
 
     A duplicate is preferred to a lost message. The audit event is written before the resend.
     """
-    if notice.attempts <= MAX_LOOKUP_ATTEMPTS:
+    if notification.attempts <= MAX_LOOKUP_ATTEMPTS:
         return Outcome(OutcomeKind.AMBIGUOUS, reason)
     with transaction.atomic():
-        _record_delivery_event(notice, events.NOTICE_RESENT_UNVERIFIED, reason)
+        _record_delivery_event(notification, events.NOTICE_RESENT_UNVERIFIED, reason)
     return method.send(attempt)
 
 
 @transaction.atomic
-def _save_outcome(notice: Notification, outcome: Outcome) -> bool:
+def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
     """Save an attempt's outcome, and return True if the notice was delivered.
 
     A worker that has lost its lease saves only a success, which is valid regardless of who holds the lease.
@@ -164,15 +166,17 @@ def _save_outcome(notice: Notification, outcome: Outcome) -> bool:
     queryset = Notification.objects.select_for_update(of=("self",)).select_related(
         "connection", "incident", "person", "device"
     )
-    locked_notice = queryset.filter(pk=notice.pk, state__in=["waiting", "sending"]).first()
+    locked_notice = queryset.filter(pk=notification.pk, state__in=["waiting", "sending"]).first()
     holds_lease = (
-        locked_notice is not None and locked_notice.state == "sending" and locked_notice.attempts == notice.attempts
+        locked_notice is not None
+        and locked_notice.state == "sending"
+        and locked_notice.attempts == notification.attempts
     )
     if locked_notice is None or not (holds_lease or outcome.kind is OutcomeKind.SUCCEEDED):
         return False
     mailing.drop_accepted_recipients(locked_notice, outcome)
     was_not_sent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
-    locked_notice.unsent = was_not_sent and (notice.attempts == 1 or notice.unsent)
+    locked_notice.unsent = was_not_sent and (notification.attempts == 1 or notification.unsent)
     locked_notice.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
     if outcome.kind is OutcomeKind.SUCCEEDED:
         locked_notice.state = "delivered"
@@ -192,29 +196,29 @@ def _save_outcome(notice: Notification, outcome: Outcome) -> bool:
     return locked_notice.state == "delivered"
 
 
-def _defer_other_emails(notice: Notification, outcome: Outcome) -> None:
+def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
     """Apply the same backoff to the other portal emails.
 
     Otherwise an unresponsive mail server would block every channel once per email.
     """
-    if notice.connection_id or notice.device_id or outcome.kind is not OutcomeKind.NOT_SENT:
+    if notification.connection_id or notification.device_id or outcome.kind is not OutcomeKind.NOT_SENT:
         return
     waiting_emails = Notification.objects.filter(
         connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
-    ).exclude(pk=notice.pk)
-    due = waiting_emails.filter(next_attempt_at__lt=notice.next_attempt_at).select_for_update(skip_locked=True)
+    ).exclude(pk=notification.pk)
+    due = waiting_emails.filter(next_attempt_at__lt=notification.next_attempt_at).select_for_update(skip_locked=True)
     Notification.objects.filter(pk__in=list(due.values_list("pk", flat=True))).update(
-        next_attempt_at=notice.next_attempt_at, last_error=notice.last_error
+        next_attempt_at=notification.next_attempt_at, last_error=notification.last_error
     )
 
 
-def _record_final_outcome(notice: Notification, outcome: Outcome, event_kind: EventKind) -> None:
+def _record_final_outcome(notification: Notification, outcome: Outcome, event_kind: EventKind) -> None:
     """Write the audit event for a final outcome.
 
     Subscriber emails were already logged once as a batch, and their addresses are never logged.
     """
-    if not notice.subscribers or mailing.finalize_notice(notice, outcome):
-        _record_delivery_event(notice, event_kind, notice.last_error)
+    if not notification.subscribers or mailing.finalize_notification(notification, outcome):
+        _record_delivery_event(notification, event_kind, notification.last_error)
 
 
 def _get_external_reference(outcome: Outcome) -> str:
@@ -228,38 +232,38 @@ def _get_permalink(outcome: Outcome) -> str:
     return url if url.startswith(("https://", "http://")) and len(url) <= MAX_URL_LENGTH else ""
 
 
-def _should_give_up(notice: Notification, outcome: Outcome) -> bool:
+def _should_give_up(notification: Notification, outcome: Outcome) -> bool:
     """Return True if the error is permanent or the notification has used all its attempts."""
     is_permanent = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
-    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notice.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
-    return is_permanent or notice.attempts >= max_attempts
+    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notification.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
+    return is_permanent or notification.attempts >= max_attempts
 
 
-def _get_retry_delay(notice: Notification, outcome: Outcome) -> float:
-    backoff_seconds = BACKOFF_SECONDS[min(notice.attempts, len(BACKOFF_SECONDS)) - 1]
+def _get_retry_delay(notification: Notification, outcome: Outcome) -> float:
+    backoff_seconds = BACKOFF_SECONDS[min(notification.attempts, len(BACKOFF_SECONDS)) - 1]
     return max(backoff_seconds, outcome.retry_after_seconds or 0)
 
 
-def _record_delivery_event(notice: Notification, event_kind: EventKind, reason: str) -> None:
+def _record_delivery_event(notification: Notification, event_kind: EventKind, reason: str) -> None:
     """Write a delivery event to the audit log, except for private and routine personal messages."""
-    if notice.connection is None:
+    if notification.connection is None:
         if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
             return  # personal deliveries are shown with their request
-    elif notice.recipients and get_chat_provider(notice.connection):
+    elif notification.recipients and get_chat_provider(notification.connection):
         return  # ephemeral messages are private and may contain a personal token
     record_event(
         event_kind,
-        notice,
+        notification,
         by=SYSTEM,
-        incident=notice.incident_id,
-        channel=_describe_recipient(notice),
-        message=notice.text.split("\n")[0][:200],
+        incident=notification.incident_id,
+        channel=_describe_recipient(notification),
+        message=notification.text.split("\n")[0][:200],
         why=reason,
-        attempts=notice.attempts,
+        attempts=notification.attempts,
     )
 
 
-def _describe_recipient(notice: Notification) -> str:
+def _describe_recipient(notification: Notification) -> str:
     """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano via Resend"."""
-    transport, recipient = get_transport_label(notice), get_recipient_label(notice)
-    return f"{recipient} via {transport}" if notice.person else " ".join(filter(None, (transport, recipient)))
+    transport, recipient = get_transport_label(notification), get_recipient_label(notification)
+    return f"{recipient} via {transport}" if notification.person else " ".join(filter(None, (transport, recipient)))

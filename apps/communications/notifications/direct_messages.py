@@ -41,17 +41,17 @@ def notify_of_event(event: Event) -> int:
     details, incident = event.details, event.incident
     link = str(details.get("url") or (incident.get_absolute_url() if incident else "/"))
     text = f"{event.text}\n{link if link.startswith('http') else settings.BASE_URL + link}"
-    notice_fields: dict[str, Any] = {"reason": f"event:{event.pk}", "incident": incident}
+    notification_fields: dict[str, Any] = {"reason": f"event:{event.pk}", "incident": incident}
     subject = _get_event_subject(event)
     recipients = _list_recipients(event, subject)
     scope, organisation_id = incident or subject, event.organisation_id
     urgent = is_urgent(incident)
     queued_count = sum(
-        post_and_mention(chat, recipients, text, **notice_fields)
+        post_and_mention(chat, recipients, text, **notification_fields)
         for chat in list_connections("chat", scope, organisation_id)
     )
     if isinstance(subject, ApprovalRequest):
-        notice_fields["approval_request"] = subject
+        notification_fields["approval_request"] = subject
         pager = (
             find_connection(PAGING_ROLE, scope, organisation_id)
             if urgent and event.kind == events.ESCALATED.name
@@ -59,13 +59,19 @@ def notify_of_event(event: Event) -> int:
         )
         if pager:
             queued_count += enqueue(
-                pager, text, subject=event.text[:200], **{**notice_fields, "reason": f"called:{subject.pk}"}
+                pager, text, subject=event.text[:200], **{**notification_fields, "reason": f"called:{subject.pk}"}
             )
-    ring_ids = {person.pk for person in recipients} if urgent else set()
+    urgent_ids = {person.pk for person in recipients} if urgent else set()
     channels = RecipientChannels(recipients, scope, organisation_id)
-    wake_ids = ring_ids if event.kind in WAKING_EVENT_KINDS else set()
+    phone_alert_ids = urgent_ids if event.kind in WAKING_EVENT_KINDS else set()
     return queued_count + notify_people(
-        channels, event.text, subject=event.text, leads_to=link, rings=ring_ids, wakes=wake_ids, **notice_fields
+        channels,
+        event.text,
+        subject=event.text,
+        link_url=link,
+        urgent_ids=urgent_ids,
+        phone_alert_ids=phone_alert_ids,
+        **notification_fields,
     )
 
 

@@ -141,17 +141,22 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     if approval_request.incident:
         lines.insert(1, f"{approval_request.incident.severity}: {approval_request.incident.title}")
     text, reason = "\n".join([*lines, get_request_url(approval_request)]), f"asked:{approval_request.pk}"
-    notice_fields: dict[str, Any] = {
+    notification_fields: dict[str, Any] = {
         "reason": reason,
         "approval_request": approval_request,
         "incident": approval_request.incident,
     }
-    queued_count = sum(enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, **notice_fields) for chat in chats)
-    ring_ids = (
+    queued_count = sum(enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, **notification_fields) for chat in chats)
+    urgent_ids = (
         _get_ring_recipient_ids(approval_request, channels.people) if is_urgent(approval_request.incident) else set()
     )
     return queued_count + notify_people(
-        channels, "\n".join(lines), subject=lines[0], leads_to=approval_request.url, rings=ring_ids, **notice_fields
+        channels,
+        "\n".join(lines),
+        subject=lines[0],
+        link_url=approval_request.url,
+        urgent_ids=urgent_ids,
+        **notification_fields,
     )
 
 
@@ -186,27 +191,27 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event) -> int:
     ]
     slot_roles = [slot.roles for slot in approval_request.slots.filter(position__in=event.details["seats"])]
     pending_approvers = list(get_pending_approvers(approval_request, slot_roles))
-    notice_fields: dict[str, Any] = {
+    notification_fields: dict[str, Any] = {
         "reason": reason,
         "approval_request": approval_request,
         "incident": approval_request.incident,
     }
     text = "\n".join([*lines, get_request_url(approval_request)])
     queued_count = sum(
-        post_and_mention(chat, pending_approvers, text, **notice_fields)
+        post_and_mention(chat, pending_approvers, text, **notification_fields)
         for chat in _list_request_chats(approval_request)
     )
     channels = RecipientChannels(
         pending_approvers, approval_request.incident or approval_request, approval_request.organisation_id
     )
-    ring_ids = {person.pk for person in pending_approvers} if is_urgent(approval_request.incident) else set()
+    urgent_ids = {person.pk for person in pending_approvers} if is_urgent(approval_request.incident) else set()
     notify_options: dict[str, Any] = {
         "subject": lines[0],
-        "leads_to": approval_request.url,
-        "rings": ring_ids,
-        "wakes": ring_ids,
+        "link_url": approval_request.url,
+        "urgent_ids": urgent_ids,
+        "phone_alert_ids": urgent_ids,
     }
-    return queued_count + notify_people(channels, "\n".join(lines), **notify_options, **notice_fields)
+    return queued_count + notify_people(channels, "\n".join(lines), **notify_options, **notification_fields)
 
 
 def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None) -> list[str]:

@@ -20,7 +20,7 @@ def erase_contact_data(person: Person) -> None:
         if remaining != route.recipients:
             route.recipients = remaining
             route.save(update_fields=["recipients"])
-    delivery.cancel_pending_notices(person, "The user's personal data was erased.")
+    delivery.cancel_pending_notifications(person, "The user's personal data was erased.")
     Notification.objects.filter(person=person).update(recipients=[], external_url="")
     Device.objects.filter(person=person).update(
         name="",

@@ -74,42 +74,42 @@ def notify_people(
     *,
     reason: str,
     subject: str,
-    leads_to: str,
-    rings: Collection[Any] = (),
-    wakes: Collection[Any] = (),
+    link_url: str,
+    urgent_ids: Collection[Any] = (),
+    phone_alert_ids: Collection[Any] = (),
     **fields: Any,
 ) -> int:
     """Queue an email and push notifications for each person. Return the number of new notices.
 
-    `rings` holds the ids of people whose quiet hours are overridden, and `wakes` those who also get an SMS and a call.
-    Chat messages are queued by `post_and_mention`.
+    `urgent_ids` holds the ids of people whose quiet hours are overridden, and `phone_alert_ids` those who also get
+    an SMS and a call. Chat messages are queued by `post_and_mention`.
     """
-    notice_fields: dict[str, Any] = {"reason": reason, "subject": subject, "leads_to": leads_to, **fields}
+    notification_fields: dict[str, Any] = {"reason": reason, "subject": subject, "link_url": link_url, **fields}
     queued_count = 0
     for person in channels.people:
-        should_ring = person.pk in rings
+        is_urgent = person.pk in urgent_ids
         if channels.can_email(person):
             queued_count += enqueue_for_person(
                 person,
                 text,
                 channel=PersonalChannel.MAIL,
-                rings=should_ring,
+                urgent=is_urgent,
                 connection=channels.email_connection,
-                **notice_fields,
+                **notification_fields,
             )
         for device in channels.list_devices(person):
             queued_count += enqueue_for_person(
-                person, text, channel=PersonalChannel.PHONE, rings=should_ring, device=device, **notice_fields
+                person, text, channel=PersonalChannel.PHONE, urgent=is_urgent, device=device, **notification_fields
             )
-        for channel in channels.list_phone_channels(person) if person.pk in wakes else ():
+        for channel in channels.list_phone_channels(person) if person.pk in phone_alert_ids else ():
             number = normalise_phone_number(person.phone)
             queued_count += enqueue_for_person(
                 person,
                 text,
                 channel=channel,
-                rings=True,
+                urgent=True,
                 connection=channels.phone_connection,
                 number=number,
-                **notice_fields,
+                **notification_fields,
             )
     return queued_count

@@ -19,7 +19,9 @@ def handle_webhook(sender: Any, *, connection: Connection, payload: dict[str, An
     if report is None or not report.name:
         return
     if report.arrived:
-        notices = Notification.objects.filter(connection=connection, external_reference=report.name, shown_at=None)
-        notices.update(shown_at=database_now())
+        notifications = Notification.objects.filter(
+            connection=connection, external_reference=report.name, shown_at=None
+        )
+        notifications.update(shown_at=database_now())
     else:
         delivery.mark_undelivered(connection, report.name, report.reason)

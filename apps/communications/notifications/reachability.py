@@ -125,23 +125,23 @@ def get_notification_log(approval_request: ApprovalRequest) -> dict[str, Any]:
     queryset = Notification.objects.filter(approval_request=approval_request).select_related(
         "connection", "device", "person"
     )
-    notices = list(queryset.order_by("created_at"))
-    notices_by_person: dict[Person, list[Notification]] = (
+    notifications = list(queryset.order_by("created_at"))
+    notifications_by_person: dict[Person, list[Notification]] = (
         {person: [] for person in get_pending_approvers(approval_request)} if approval_request.state == "open" else {}
     )
-    for notice in notices:
-        if notice.person:
-            notices_by_person.setdefault(notice.person, []).append(notice)
+    for notification in notifications:
+        if notification.person:
+            notifications_by_person.setdefault(notification.person, []).append(notification)
     return {
-        "channel_notices": [notice for notice in notices if notice.person is None],
-        "notices_by_person": list(notices_by_person.items()),
+        "channel_notifications": [notification for notification in notifications if notification.person is None],
+        "notifications_by_person": list(notifications_by_person.items()),
     }
 
 
 def get_person_context(person: Person) -> dict[str, Any]:
     """Return a person's notification channels across the organisation, and their most recent notices."""
     channels = RecipientChannels([person], None, person.organisation_id)
-    notices = Notification.objects.filter(person=person).select_related("connection", "device", "person")
+    notifications = Notification.objects.filter(person=person).select_related("connection", "device", "person")
     return {
         "channel_labels": channels.list_labels(person),
         "phone_channel_labels": [str(channel.label) for channel in channels.list_phone_channels(person)],
@@ -149,5 +149,7 @@ def get_person_context(person: Person) -> dict[str, Any]:
         "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
         "can_send_email": bool(channels.email_connection or channels.has_email_backend),
         "chat_names": [chat.name for chat, _ in channels.chats],
-        "recent_notices": notices.order_by("-created_at")[:MAX_RECENT_NOTICES],  # lazy: queried only if rendered
+        "recent_notifications": notifications.order_by("-created_at")[
+            :MAX_RECENT_NOTICES
+        ],  # lazy: queried only if rendered
     }

@@ -192,7 +192,7 @@ def create_route(
     audience: str,
     connection: Connection,
     recipients: Sequence[str] = (),
-    moment: str = RouteTiming.AT_ONCE,
+    timing: str = RouteTiming.AT_ONCE,
     only_visible: bool = False,
     service: Service | None = None,
     client: Client | None = None,
@@ -204,7 +204,7 @@ def create_route(
     may(by, ADMINISTER).raise_if_denied()
     if audience not in Visibility.values:
         raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
-    if moment not in RouteTiming.values:
+    if timing not in RouteTiming.values:
         raise InvalidInputError(f"Timing must be one of: {', '.join(RouteTiming.values)}.", field="moment")
     provider = registry.get_provider(connection.provider)
     if get_call_builder(provider) is None:
@@ -223,7 +223,7 @@ def create_route(
                 organisation=organisation,
                 name=clean_text(name, "name", limit=120),
                 audience=audience,
-                timing=moment,
+                timing=timing,
                 connection=connection,
                 recipients=emails,
                 only_visible=only_visible,

@@ -71,13 +71,13 @@ def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback]
         if not (unnotified_chats or people) or (phase == "ended" and _has_announced_own_end(run)):
             continue
         text = format_text(run)
-        notice_fields: dict[str, Any] = {"reason": reason, "incident": run.incident}
-        queued_count += sum(post_and_mention(chat, people, text, **notice_fields) for chat in unnotified_chats)
+        notification_fields: dict[str, Any] = {"reason": reason, "incident": run.incident}
+        queued_count += sum(post_and_mention(chat, people, text, **notification_fields) for chat in unnotified_chats)
         if people:
             channels = RecipientChannels(people, run.incident, run.organisation_id)
             incident_url = run.incident.get_absolute_url()
             queued_count += notify_individually(
-                channels, text, subject=text.splitlines()[0], leads_to=incident_url, **notice_fields
+                channels, text, subject=text.splitlines()[0], link_url=incident_url, **notification_fields
             )
     return queued_count
 

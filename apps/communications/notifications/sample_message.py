@@ -27,9 +27,9 @@ def send_test_notification(person: Person) -> str:
         TEXT,
         reason=reason,
         subject=SUBJECT,
-        leads_to="/profile/notifications/",
-        rings={person.pk},
-        wakes={person.pk},
+        link_url="/profile/notifications/",
+        urgent_ids={person.pk},
+        phone_alert_ids={person.pk},
     )
     for chat, accounts in channels.chats:
         if account := accounts.get(person.pk):

@@ -74,7 +74,10 @@ def _notify_if_due(run: Rollback, now: datetime) -> int:
         ):
             return 0
         _record_notification(
-            run, round_key, recipients, _queue_notices(run, recipients, text, round_key, is_first=not round_number)
+            run,
+            round_key,
+            recipients,
+            _queue_notifications(run, recipients, text, round_key, is_first=not round_number),
         )
     return 1
 
@@ -110,34 +113,42 @@ def _list_recipients(run: Rollback) -> list[Person]:
     return list(recipients)
 
 
-def _queue_notices(
+def _queue_notifications(
     run: Rollback, recipients: Sequence[Person], text: str, round_key: str, *, is_first: bool
 ) -> list[str]:
     """Queue the message on every channel and return the channel names.
 
     The pager is triggered only in the first round, because it repeats by itself.
     """
-    notice_fields: dict[str, Any] = {"reason": round_key, "incident": run.incident}
+    notification_fields: dict[str, Any] = {"reason": round_key, "incident": run.incident}
     channel_names, subject = [], text.splitlines()[0]
     for chat in list_connections("chat", run.incident, run.organisation_id):
-        post_and_mention(chat, recipients, text, **notice_fields)
+        post_and_mention(chat, recipients, text, **notification_fields)
         channel_names.append(chat.name)
     channels = RecipientChannels(recipients, run.incident, run.organisation_id)
     body, _, link = text.rpartition("\nChoose an action: ")
-    ring_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
+    urgent_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
     link_path = link.removeprefix(settings.BASE_URL)
-    notify_people(channels, body, subject=subject, leads_to=link_path, rings=ring_ids, wakes=ring_ids, **notice_fields)
+    notify_people(
+        channels,
+        body,
+        subject=subject,
+        link_url=link_path,
+        urgent_ids=urgent_ids,
+        phone_alert_ids=urgent_ids,
+        **notification_fields,
+    )
     if any(channels.can_email(person) for person in recipients):
         channel_names.append(channels.email_connection.name if channels.email_connection else "email")
     if any(channels.list_devices(person) for person in recipients):
         channel_names.append("push notification")
-    if any(person.pk in ring_ids and channels.list_phone_channels(person) for person in recipients):
+    if any(person.pk in urgent_ids and channels.list_phone_channels(person) for person in recipients):
         channel_names.append("phone call")
     for route in list_eligible_routes(run.incident, Visibility.INTERNAL):
         is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
         if is_chat_or_email and route.timing == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
             route_fields = {
-                **notice_fields,
+                **notification_fields,
                 "reason": f"{round_key}:{route.pk}",
                 "route": route,
                 "recipients": route.recipients,
@@ -147,7 +158,7 @@ def _queue_notices(
     if pager := find_connection(PAGING_ROLE, run.incident, run.organisation_id):
         channel_names.append(pager.name)
         if is_first:
-            enqueue(pager, text, subject=subject, **notice_fields)
+            enqueue(pager, text, subject=subject, **notification_fields)
     return channel_names
 
 
@@ -191,15 +202,15 @@ def _report_if_undelivered(run: Rollback, last_event: Event) -> int:
     """Record one event if every notice of the last round has failed so far."""
     if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
         return 0
-    notices = list(
+    notifications = list(
         Notification.objects.filter(organisation_id=run.organisation_id, reason__startswith=last_event.details["key"])
     )
     failing = [
-        notice
-        for notice in notices
-        if notice.state == "given_up" or (notice.last_error and notice.state != "delivered")
+        notification
+        for notification in notifications
+        if notification.state == "given_up" or (notification.last_error and notification.state != "delivered")
     ]
-    if not notices or len(failing) < len(notices):
+    if not notifications or len(failing) < len(notifications):
         return 0
     with transaction.atomic():
         if (

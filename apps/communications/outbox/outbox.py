@@ -55,7 +55,7 @@ def enqueue(
             and get_chat_provider(connection)
         ):
             enqueue_thread_root(connection, incident)
-        notice, created = Notification.objects.get_or_create(
+        notification, created = Notification.objects.get_or_create(
             organisation_id=connection.organisation_id,
             reason=reason,
             connection=connection,
@@ -70,7 +70,7 @@ def enqueue(
         if created and live_kind and get_chat_provider(connection):
             LiveMessage.objects.create(
                 organisation_id=connection.organisation_id,
-                notification=notice,
+                notification=notification,
                 kind=live_kind,
                 next_check_at=database_now(),
             )
@@ -96,7 +96,7 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
 
 @transaction.atomic
 def set_mention_policy(
-    organisation: Organisation, *, by: Principal, everybody: Iterable[str], present: Iterable[str]
+    organisation: Organisation, *, by: Principal, channel_severities: Iterable[str], here_severities: Iterable[str]
 ) -> MentionPolicy:
     """Set the severities that mention all channel members, and those that mention only active members.
 
@@ -105,7 +105,7 @@ def set_mention_policy(
     may(by, ADMINISTER).raise_if_denied()
     severity_lists = {
         field_name: sorted({parse_severity(organisation.pk, severity) for severity in severities})
-        for field_name, severities in (("channel_severities", everybody), ("here_severities", present))
+        for field_name, severities in (("channel_severities", channel_severities), ("here_severities", here_severities))
     }
     policy, _ = MentionPolicy.objects.update_or_create(organisation=organisation, defaults=severity_lists)
     record_event(

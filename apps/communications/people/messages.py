@@ -27,9 +27,9 @@ def enqueue_for_person(
     *,
     reason: str,
     subject: str,
-    leads_to: str,
+    link_url: str,
     channel: PersonalChannel,
-    rings: bool = False,
+    urgent: bool = False,
     device: Device | None = None,
     connection: Connection | None = None,
     number: str = "",
@@ -41,20 +41,20 @@ def enqueue_for_person(
     portal's email backend or to `device`; SMS and calls go to `number`.
     """
     notice_id = new_id()
-    notice_fields: dict[str, Any] = {
+    notification_fields: dict[str, Any] = {
         "id": notice_id,
         "person": person,
         "delivery_channel": channel,
-        "urgent": rings,
-        "link_url": leads_to[:300],
+        "urgent": urgent,
+        "link_url": link_url[:300],
         **extra_fields,
     }
     if channel is not PersonalChannel.PHONE:
         text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[notice_id])}"
     if connection is not None:
-        notice_fields["recipients"] = [number or person.email]
+        notification_fields["recipients"] = [number or person.email]
         dedupe_key = f"{reason}:{person.pk}" + (f":{channel}" if number else "")
-        return enqueue(connection, text, reason=dedupe_key, subject=subject, **notice_fields)
+        return enqueue(connection, text, reason=dedupe_key, subject=subject, **notification_fields)
     with transaction.atomic():
         _, created = Notification.objects.get_or_create(
             organisation_id=person.organisation_id,
@@ -64,7 +64,7 @@ def enqueue_for_person(
             device=device,
             connection=None,
             defaults={
-                **notice_fields,
+                **notification_fields,
                 "text": text.translate(STRIP_INVISIBLE_CHARS),
                 "subject": " ".join(subject.translate(STRIP_INVISIBLE_CHARS).split())[:200],
                 "next_attempt_at": database_now(),
@@ -73,21 +73,21 @@ def enqueue_for_person(
     return int(created)
 
 
-def get_tracking_url(notice: Notification) -> str:
+def get_tracking_url(notification: Notification) -> str:
     """Return the absolute URL that marks the notice as opened and redirects to its subject."""
-    return settings.BASE_URL + reverse("communications:message", args=[notice.pk])
+    return settings.BASE_URL + reverse("communications:message", args=[notification.pk])
 
 
-def get_receipt_path(notice: Notification) -> str:
+def get_receipt_path(notification: Notification) -> str:
     """Return the signed path to which a device reports that it displayed the notice."""
-    return reverse("communications:create_receipt", args=[RECEIPT_SIGNER.sign(notice.pk.hex)])
+    return reverse("communications:create_receipt", args=[RECEIPT_SIGNER.sign(notification.pk.hex)])
 
 
-def mark_opened(notice: Notification, *, by: Person) -> str:
+def mark_opened(notification: Notification, *, by: Person) -> str:
     """Record the first time that the recipient opens the notice. Return the redirect target for any visitor."""
-    if notice.person_id == by.pk:
-        Notification.objects.filter(pk=notice.pk, opened_at=None).update(opened_at=database_now())
-    return notice.link_url or "/"
+    if notification.person_id == by.pk:
+        Notification.objects.filter(pk=notification.pk, opened_at=None).update(opened_at=database_now())
+    return notification.link_url or "/"
 
 
 def mark_shown(token: str) -> None:

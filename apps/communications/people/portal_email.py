@@ -16,18 +16,18 @@ from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 SMTP_AUTH_ERROR_CODES = frozenset({530, 534, 535, 538})  # retryable: an operator can fix the configuration
 
 
-def send_email(notice: Notification, attempt: AttemptContext) -> Outcome:
+def send_email(notification: Notification, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. Retries reuse the Message-ID, so mailboxes can deduplicate them."""
-    assert notice.person is not None
+    assert notification.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"
-    headers = {"Message-ID": f"<{notice.pk}@{host}>", "Auto-Submitted": "auto-generated"}
-    message = EmailMessage(notice.subject, notice.text, None, [notice.person.email], headers=headers)
+    headers = {"Message-ID": f"<{notification.pk}@{host}>", "Auto-Submitted": "auto-generated"}
+    message = EmailMessage(notification.subject, notification.text, None, [notification.person.email], headers=headers)
     if not attempt.permit():
         return Outcome(OutcomeKind.NOT_SENT, "Another worker is sending this email.")
     try:
         message.send()
     except (SMTPException, AnymailError, ImproperlyConfigured, OSError) as error:
-        return _classify_error(error, notice.person.email)
+        return _classify_error(error, notification.person.email)
     return Outcome(OutcomeKind.SUCCEEDED, "Accepted by the mail server.")
 
 

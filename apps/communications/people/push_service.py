@@ -22,13 +22,13 @@ DEVICE_GONE_MESSAGE = "The push subscription for {device} is no longer valid. Re
 RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
 
-def send_push(notice: Notification, device: Device, attempt: AttemptContext) -> Outcome:
+def send_push(notification: Notification, device: Device, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. A retry replaces the earlier notification on the device.
 
     Deactivates the device if the push service reports that its subscription is gone.
     """
     host = urlsplit(device.endpoint).hostname or ""
-    is_silent = not notice.urgent and notice.person is not None and is_in_quiet_hours(notice.person)
+    is_silent = not notification.urgent and notification.person is not None and is_in_quiet_hours(notification.person)
     headers = {
         "Content-Type": "application/octet-stream",
         "Content-Encoding": "aes128gcm",
@@ -37,9 +37,9 @@ def send_push(notice: Notification, device: Device, attempt: AttemptContext) -> 
         ),
         "TTL": str(TTL_SECONDS),
         "Urgency": "normal" if is_silent else "high",
-        "Topic": (notice.approval_request_id or notice.pk).hex,  # replaces an undelivered message
+        "Topic": (notification.approval_request_id or notification.pk).hex,  # replaces an undelivered message
     }
-    body = web_push.encrypt(_build_payload(notice, is_silent), device.public_key, device.secret)
+    body = web_push.encrypt(_build_payload(notification, is_silent), device.public_key, device.secret)
     request = http_client.Request(
         host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), display_path="/…"
     )
@@ -71,14 +71,14 @@ def _handle_response(response: http_client.Response, device: Device) -> Outcome:
     )
 
 
-def _build_payload(notice: Notification, is_silent: bool) -> bytes:
+def _build_payload(notification: Notification, is_silent: bool) -> bytes:
     """Build the JSON payload for the service worker, including the path for its display receipt."""
     payload = {
-        "title": notice.subject or notice.text.partition("\n")[0],
-        "body": notice.text[:MAX_BODY_LENGTH],
-        "url": get_tracking_url(notice),
-        "receipt": get_receipt_path(notice),
-        "tag": str(notice.approval_request_id or notice.pk),
+        "title": notification.subject or notification.text.partition("\n")[0],
+        "body": notification.text[:MAX_BODY_LENGTH],
+        "url": get_tracking_url(notification),
+        "receipt": get_receipt_path(notification),
+        "tag": str(notification.approval_request_id or notification.pk),
         "silent": is_silent,
     }
     return json.dumps(payload, ensure_ascii=False).encode()

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from apps.communications import status_words
+from apps.communications import status_labels
 from apps.communications.maintenance.calendar import format_announcement
 from apps.communications.status_page.public_page import PublicPage
 from apps.incidents.states import IncidentState
@@ -49,8 +49,8 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
             )
         if not public_incident.updates:
             changed_at = incident.resolved_at or incident.started_at
-            resolved_text = status_words.PHASES[IncidentState.RESOLVED]
-            text = resolved_text if incident.resolved_at else status_words.UPDATES_TO_FOLLOW
+            resolved_text = status_labels.PHASES[IncidentState.RESOLVED]
+            text = resolved_text if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
             yield FeedEntry(
                 incident.pk, f"incident-{incident.pk}", public_incident.title, text, incident.started_at, changed_at
             )

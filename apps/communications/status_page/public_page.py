@@ -20,7 +20,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.visibility import filter_visible_to
-from apps.communications import events, status_words
+from apps.communications import events, status_labels
 from apps.communications.maintenance.calendar import MaintenanceCalendar, get_calendar
 from apps.communications.models import Component, Maintenance, StatusPage, Update
 from apps.communications.status_page.components import (
@@ -64,7 +64,7 @@ class PublicIncident:
         return (
             self.incident.title
             if self.updates
-            else status_words.GENERIC_INCIDENT_TITLE.format(part=self.component_name)
+            else status_labels.GENERIC_INCIDENT_TITLE.format(part=self.component_name)
         )
 
 
@@ -93,14 +93,14 @@ class PublicPage:
     @property
     def headline(self) -> str:
         """The display text of the overall state."""
-        return status_words.OVERALL_STATUS_LABELS[self.state]
+        return status_labels.OVERALL_STATUS_LABELS[self.state]
 
 
 def get_open_page(slug: str) -> StatusPage:
     """Return the organisation's status page. Raises the same NotFoundError if it is closed or does not exist."""
     page = StatusPage.objects.select_related("organisation").filter(organisation__slug=slug, open=True).first()
     if page is None:
-        raise NotFoundError(status_words.NO_PAGE)
+        raise NotFoundError(status_labels.NO_PAGE)
     return page
 
 
@@ -201,7 +201,7 @@ def configure(
 
 def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
     """Serialize the current status, including a sentence that applications can display unchanged."""
-    working_on = status_words.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
+    working_on = status_labels.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
     return {
         "state": page.state,
         "notice": working_on or f"{page.headline}.",
@@ -221,7 +221,7 @@ def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str,
         "text": maintenance.text,
         "starts_at": format_timestamp(maintenance.starts_at),
         "ends_at": format_timestamp(maintenance.ends_at),
-        "parts": [part.component.name for part in maintenance.components.all()],
+        "parts": [affected.component.name for affected in maintenance.components.all()],
         "url": f"{page_url}#maintenance-{maintenance.pk}",
     }
 

@@ -16,7 +16,7 @@ from django.utils import timezone
 
 from apps.accounts import signed_links
 from apps.accounts.actors import Principal
-from apps.communications import events, status_words
+from apps.communications import events, status_labels
 from apps.communications.models import Link
 from apps.communications.permissions import may_post_update
 from apps.communications.updates.posting import AUDIENCE_LABELS
@@ -114,10 +114,10 @@ def resolve_token(token: str) -> Link:
     pk = signed_links.unsign_id(token, SALT)
     link = Link.objects.select_related("organisation", "incident").filter(pk=pk).first() if pk else None
     if link is None:
-        raise _build_invalid_link_error(status_words.LINK_INVALID.format(source="message"))
+        raise _build_invalid_link_error(status_labels.LINK_INVALID.format(source="message"))
     if link.over:
-        reason_text = status_words.EXPIRED if link.over == "expired" else status_words.REVOKED
-        raise _build_invalid_link_error(status_words.LINK_INACTIVE.format(ended=reason_text))
+        reason_text = status_labels.EXPIRED if link.over == "expired" else status_labels.REVOKED
+        raise _build_invalid_link_error(status_labels.LINK_INACTIVE.format(ended=reason_text))
     return link
 
 

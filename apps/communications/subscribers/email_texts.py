@@ -9,7 +9,7 @@ from django.conf import settings
 from django.core.signing import BadSignature, Signer
 from django.urls import reverse
 
-from apps.communications import status_words
+from apps.communications import status_labels
 from apps.communications.models import Subscription, Update
 from apps.communications.time_format import format_local_time
 from apps.timeline.exceptions import NotFoundError
@@ -21,13 +21,13 @@ def build_confirmation_email(subscription: Subscription) -> tuple[str, str]:
     An already confirmed subscriber only gets a link to their subscription page.
     """
     incident = subscription.incident
-    topic = status_words.ABOUT_INCIDENT.format(title=incident.title) if incident else status_words.ABOUT_ALL
+    topic = status_labels.ABOUT_INCIDENT.format(title=incident.title) if incident else status_labels.ABOUT_ALL
     placeholders = {"name": subscription.organisation.name, "about": topic, "page": get_subscription_url(subscription)}
     if subscription.confirmed_at:
-        return status_words.ALREADY_SUBSCRIBED_SUBJECT.format(
+        return status_labels.ALREADY_SUBSCRIBED_SUBJECT.format(
             **placeholders
-        ), status_words.ALREADY_SUBSCRIBED_BODY.format(**placeholders)
-    return status_words.CONFIRMATION_SUBJECT.format(**placeholders), status_words.CONFIRMATION_BODY.format(
+        ), status_labels.ALREADY_SUBSCRIBED_BODY.format(**placeholders)
+    return status_labels.CONFIRMATION_SUBJECT.format(**placeholders), status_labels.CONFIRMATION_BODY.format(
         **placeholders
     )
 
@@ -40,10 +40,10 @@ def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
     paragraphs = (
         f"{organisation.name}, {format_local_time(organisation, update.created_at)}",
         update.text,
-        status_words.EMAIL_NEXT_UPDATE.format(time=format_local_time(organisation, next_update_at))
+        status_labels.EMAIL_NEXT_UPDATE.format(time=format_local_time(organisation, next_update_at))
         if next_update_at
         else "",
-        status_words.EMAIL_STATUS_PAGE.format(page=page_url) if page_url else "",
+        status_labels.EMAIL_STATUS_PAGE.format(page=page_url) if page_url else "",
     )
     return f"{update.phase_label}: {incident.title}"[:200], "\n\n".join(filter(None, paragraphs))
 
@@ -51,7 +51,7 @@ def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
 SIGNER = Signer(salt="communications.subscription", sep=".")
 
 
-INVALID_LINK_MESSAGE = status_words.LINK_INVALID.format(source="email")
+INVALID_LINK_MESSAGE = status_labels.LINK_INVALID.format(source="email")
 
 
 def get_subscription_url(subscription: Subscription) -> str:

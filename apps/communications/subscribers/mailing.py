@@ -152,37 +152,41 @@ def _get_status_url(update: Update, subscription: Subscription) -> str:
     return f"{settings.BASE_URL}{reverse('communications:public', args=[slug])}#incident-{update.incident_id}"
 
 
-def drop_accepted_recipients(notice: Notification, outcome: Outcome) -> None:
+def drop_accepted_recipients(notification: Notification, outcome: Outcome) -> None:
     """Remove the recipients that the server has already accepted, so that a retry goes only to the rest."""
     accepted = set(outcome.evidence.get("taken") or ())
     if outcome.kind is OutcomeKind.SUCCEEDED or not accepted:
         return
-    remaining_indexes = [index for index, email in enumerate(notice.recipients) if email not in accepted]
-    notice.unsubscribe_urls = (
-        [notice.unsubscribe_urls[index] for index in remaining_indexes] if notice.unsubscribe_urls else []
+    remaining_indexes = [index for index, email in enumerate(notification.recipients) if email not in accepted]
+    notification.unsubscribe_urls = (
+        [notification.unsubscribe_urls[index] for index in remaining_indexes] if notification.unsubscribe_urls else []
     )
-    notice.recipients = [notice.recipients[index] for index in remaining_indexes]
+    notification.recipients = [notification.recipients[index] for index in remaining_indexes]
 
 
-def finalize_notice(notice: Notification, outcome: Outcome) -> bool:
+def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     """Clear the email addresses from a finished notice. Return True if its outcome should be logged.
 
     A batch that was rejected outright is requeued in two halves, so that one bad address does not block the rest. Only
     the first failed batch of an update is logged. Pauses addresses that the server reports as unknown.
     """
     should_log = False
-    if outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES and notice.subscribers > 1:
-        _split_batch(notice)
-    elif outcome.kind is not OutcomeKind.SUCCEEDED and notice.update_id:
-        failed_batches = Notification.objects.filter(update=notice.update_id, subscribers__gt=0, state="given_up")
-        should_log = not failed_batches.exclude(pk=notice.pk).exists()
-    if notice.subscribers and (unknown_emails := outcome.evidence.get("gone")):
+    if (
+        outcome.kind is OutcomeKind.REJECTED
+        and outcome.status in BAD_RECIPIENT_STATUSES
+        and notification.subscribers > 1
+    ):
+        _split_batch(notification)
+    elif outcome.kind is not OutcomeKind.SUCCEEDED and notification.update_id:
+        failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
+        should_log = not failed_batches.exclude(pk=notification.pk).exists()
+    if notification.subscribers and (unknown_emails := outcome.evidence.get("gone")):
         subscriptions.pause(
-            notice.organisation_id, unknown_emails, "The mail server reported that this address does not exist"
+            notification.organisation_id, unknown_emails, "The mail server reported that this address does not exist"
         )
-    for email in notice.recipients:
-        notice.last_error = notice.last_error.replace(email, "[redacted]")
-    notice.recipients, notice.unsubscribe_urls = [], []
+    for email in notification.recipients:
+        notification.last_error = notification.last_error.replace(email, "[redacted]")
+    notification.recipients, notification.unsubscribe_urls = [], []
     return should_log
 
 
@@ -203,20 +207,20 @@ def handle_webhook(sender: Any, *, connection: Connection, event: str, payload: 
         )
 
 
-def _split_batch(notice: Notification) -> None:
+def _split_batch(notification: Notification) -> None:
     """Requeue the notice as two half-size batches and reset its own subscriber count."""
-    middle = len(notice.recipients) // 2
+    middle = len(notification.recipients) // 2
     for suffix, half in (("a", slice(None, middle)), ("b", slice(middle, None))):
-        batch = notice.recipients[half]
+        batch = notification.recipients[half]
         enqueue(
-            notice.required_connection,
-            notice.text,
-            reason=f"{notice.reason}{suffix}",
-            incident=notice.incident,
-            update=notice.update,
-            subject=notice.subject,
+            notification.required_connection,
+            notification.text,
+            reason=f"{notification.reason}{suffix}",
+            incident=notification.incident,
+            update=notification.update,
+            subject=notification.subject,
             recipients=batch,
-            unsubscribe_urls=notice.unsubscribe_urls[half],
+            unsubscribe_urls=notification.unsubscribe_urls[half],
             subscribers=len(batch),
         )
-    notice.subscribers = 0
+    notification.subscribers = 0

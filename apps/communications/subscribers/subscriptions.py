@@ -59,7 +59,7 @@ def request_subscription(
     organisation: Organisation,
     email: str,
     *,
-    parts: Collection[UUID] = (),
+    component_ids: Collection[UUID] = (),
     incident: Incident | None = None,
     link: Link | None = None,
 ) -> Subscription:
@@ -82,7 +82,7 @@ def request_subscription(
     if subscription.confirmed_at is None:
         subscription.link = link
         subscription.save(update_fields=["link"])
-        _set_components(subscription, parts)
+        _set_components(subscription, component_ids)
     subject, body = email_texts.build_confirmation_email(subscription)
     reason = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
     enqueue(connection, body, reason=reason, subject=subject, recipients=[email], subscribers=1)

@@ -58,7 +58,7 @@ def describe_required_approvers(incident: Incident) -> dict[str, str]:
     }
     role_labels = lifecycle.get_role_names(incident.organisation_id)
     return {
-        AUDIENCE_LABELS[audience]: describe_requirement(decision.demand, role_labels)
+        AUDIENCE_LABELS[audience]: describe_requirement(decision.required_approvers, role_labels)
         for audience, decision in decisions.items()
         if decision
     }

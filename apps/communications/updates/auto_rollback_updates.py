@@ -7,7 +7,7 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.communications.status_words import PHASES
+from apps.communications.status_labels import PHASES
 from apps.communications.updates import approval
 from apps.communications.updates.posting import lock_incident, publish_update
 from apps.detection.models import Proposal

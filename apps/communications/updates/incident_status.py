@@ -13,7 +13,7 @@ from typing import Any
 from django.utils import timezone
 
 from apps.communications.models import Update
-from apps.communications.status_words import PHASES
+from apps.communications.status_labels import PHASES
 from apps.deployments.models import Deployment
 from apps.incidents import affected, events
 from apps.incidents.models import Incident
@@ -64,7 +64,7 @@ class IncidentStatus:
     impact_text: str
     phase_text: str
     affected: ServiceImpact
-    parts: list[str]
+    components: list[str]
     chart: ChartData
     updates: list[Update]
     next_update_at: datetime | None
@@ -95,7 +95,7 @@ def build_status(
         impact_text=format_error_rate(metrics.error_percent) if failing and not incident.resolved_at else "",
         phase_text=PHASES[S(incident.state)],
         affected=_build_impact(incident, phase_starts, _get_component_state(incident, metrics, failing), now),
-        parts=affected.get_affected_names(incident).components,
+        components=affected.get_affected_names(incident).components,
         chart=chart,
         updates=list(external_updates.order_by("created_at" if oldest_first else "-created_at")),
         next_update_at=next_update_at,

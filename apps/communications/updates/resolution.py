@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.checklists import lifecycle
 from apps.communications.models import PendingUpdate, Update
-from apps.communications.status_words import ENDED_WHILE_FAILING, PHASES
+from apps.communications.status_labels import ENDED_WHILE_FAILING, PHASES
 from apps.communications.updates import approval, playbook_messages
 from apps.communications.updates.fact_check import list_data_losses
 from apps.communications.updates.posting import lock_incident, publish_update

@@ -32,7 +32,7 @@ def maintenance_list(request: Request) -> HttpResponse:
     """List planned maintenance with a form to announce more. `?window=` prefills it from a release window."""
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     window = _get_release_window(request)
-    form = MaintenanceForm(request.POST or None, parts=_list_components(request), window=window)
+    form = MaintenanceForm(request.POST or None, components=_list_components(request), window=window)
     if form.is_valid() and (
         outcome := _submit_form(
             form,
@@ -60,7 +60,7 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
     """Edit the text or schedule of a maintenance announcement."""
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     maintenance = get_or_404(Maintenance, request, pk=pk)
-    form = MaintenanceForm(request.POST or None, parts=_list_components(request), maintenance=maintenance)
+    form = MaintenanceForm(request.POST or None, components=_list_components(request), maintenance=maintenance)
     if form.is_valid() and (
         outcome := _submit_form(
             form, lambda announcement: lifecycle.revise(maintenance, announcement, by=request.person)

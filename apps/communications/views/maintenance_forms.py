@@ -39,14 +39,14 @@ class MaintenanceForm(forms.Form):
         self,
         data: Any,
         *,
-        parts: Sequence[Component],
+        components: Sequence[Component],
         maintenance: Maintenance | None = None,
         window: ReleaseWindow | None = None,
     ) -> None:
-        super().__init__(data, initial=_get_initial(parts, maintenance, window))
+        super().__init__(data, initial=_get_initial(components, maintenance, window))
         field = self.fields["parts"]
         assert isinstance(field, forms.MultipleChoiceField)
-        field.choices = [(str(component.pk), component.name) for component in parts]
+        field.choices = [(str(component.pk), component.name) for component in components]
 
     def to_announcement(self) -> Announcement:
         cleaned = self.cleaned_data

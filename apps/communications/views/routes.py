@@ -28,7 +28,7 @@ from apps.incidents.views.lookup import get_internal_incident
 from apps.providers.models import Connection
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-MAX_NOTICES_SHOWN = 100
+MAX_LISTED_NOTIFICATIONS = 100
 ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__name")
 
 
@@ -39,7 +39,10 @@ def route_list(request: Request) -> HttpResponse:
     form = RouteForm(request.POST or None, person=request.person)
     if form.is_valid():
         try:
-            notification_routes.create_route(request.organisation, by=request.person, **form.cleaned_data)
+            fields = dict(form.cleaned_data)
+            notification_routes.create_route(
+                request.organisation, by=request.person, timing=fields.pop("moment"), **fields
+            )
         except ApplicationError as error:
             form.add_error(form.get_error_field(error), error.message)
         else:
@@ -84,7 +87,12 @@ def save_mention_policy(request: Request) -> HttpResponse:
     form = ChannelMentionForm(request.POST)
     if not form.is_valid():
         raise InvalidInputError("Select severities from the list. Nothing was changed.")
-    outbox.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
+    outbox.set_mention_policy(
+        request.organisation,
+        by=request.person,
+        channel_severities=form.cleaned_data["everybody"],
+        here_severities=form.cleaned_data["present"],
+    )
     messages.success(request, "Mention settings saved. They apply to new incidents.")
     return redirect("communications:routes")
 
@@ -113,17 +121,25 @@ def retire_route(request: Request, pk: UUID) -> HttpResponse:
 def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     """Show an incident's notices with their delivery status, and the routes that lack the latest update."""
     incident = get_internal_incident(request, pk)
-    notices = incident.notifications.exclude(
+    notifications = incident.notifications.exclude(
         reason__startswith=mailing.REASON_PREFIX
     )  # subscriber emails are only counted
-    notices = notices.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
+    notifications = notifications.select_related("connection", "route", "update", "person", "device").order_by(
+        "-created_at"
+    )
     notice_rows = [
-        {"notice": notice, "by": accounts.get_transport_label(notice), "to": accounts.get_recipient_label(notice)}
-        for notice in notices[:MAX_NOTICES_SHOWN]
+        {
+            "notification": notification,
+            "by": accounts.get_transport_label(notification),
+            "to": accounts.get_recipient_label(notification),
+        }
+        for notification in notifications[:MAX_LISTED_NOTIFICATIONS]
     ]
     latest_update = incident.updates.order_by("-created_at").first()
     notified_route_ids = {
-        notice.route_id for notice in notices if latest_update and notice.update_id == latest_update.pk
+        notification.route_id
+        for notification in notifications
+        if latest_update and notification.update_id == latest_update.pk
     }
     unnotified_routes = (
         [

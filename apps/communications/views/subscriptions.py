@@ -88,7 +88,7 @@ def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **t
         try:
             subscriptions.enforce_ip_rate_limit(rate_limits.get_client_ip(request))
             subscriptions.request_subscription(
-                organisation, form.cleaned_data["address"], parts=form.get_selected_ids(), **target
+                organisation, form.cleaned_data["address"], component_ids=form.get_selected_ids(), **target
             )
         except ApplicationError as error:
             form.add_error("address" if error.extra.get("field") else None, error.message)

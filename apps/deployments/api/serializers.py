@@ -71,7 +71,7 @@ def serialize_service(service: Any, release_visibility: Visibility = FULL_VISIBI
         "description": service.description,
         "rto_minutes": service.rto_minutes,
         "audience": service.audience,
-        "parts": [part.name for part in service.known_parts],
+        "parts": [component.name for component in service.known_parts],
         "dependencies": [
             {
                 "purpose": dependency.purpose,

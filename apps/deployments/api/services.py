@@ -58,8 +58,10 @@ def change_service(request: Request, slug: str, body: ServiceChange) -> dict[str
         if body.dependencies is None
         else [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
     )
-    fields = body.model_dump(exclude={"dependencies"})
-    service_description.change_service(service, by=rest_api.get_actor(request), dependencies=dependency_specs, **fields)
+    fields = body.model_dump(exclude={"parts", "dependencies"})
+    service_description.change_service(
+        service, by=rest_api.get_actor(request), components=body.parts, dependencies=dependency_specs, **fields
+    )
     return get_service(request, slug)
 
 

@@ -59,7 +59,7 @@ def request_lift(freeze: Freeze, *, by: Person, reason: str) -> ApprovalRequest:
     policy_decision = _get_policy_decision(freeze)
     require_other_approver(
         freeze.organisation_id,
-        policy_decision.demand,
+        policy_decision.required_approvers,
         by=by,
         advice="assign a role with the freeze permission to a second user.",
     )
@@ -185,7 +185,9 @@ def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
     )
     lock_rules_shared(freeze.organisation_id)
     return evaluate_situation(
-        freeze.organisation_id, Situation(LIFT_KIND, scopes=_list_scopes(freeze), right=FREEZE), minimum_rule
+        freeze.organisation_id,
+        Situation(LIFT_KIND, scopes=_list_scopes(freeze), required_permission=FREEZE),
+        minimum_rule,
     )
 
 

@@ -422,21 +422,23 @@ def _infer_version(reference: str, hosted: HostedDeployment | None) -> str:
     return hosted.commit[:SHORT_COMMIT_LENGTH] if hosted and hosted.commit else reference
 
 
-def _sync_pin(environment: Environment, holds: bool, report: HostReport) -> None:
+def _sync_pin(environment: Environment, is_blocking: bool, report: HostReport) -> None:
     """Sync whether the hosting provider blocks new releases, including after a rollback or roll-forward there."""
     pin, live = get_active_pin(environment), environment.live
     pin_is_live = pin is not None and live is not None and pin.deployment_id == live.pk
-    if pin and pin_is_live and pin.holds != holds:
-        held_before, pin.holds = pin.holds, holds
+    if pin and pin_is_live and pin.holds != is_blocking:
+        held_before, pin.holds = pin.holds, is_blocking
         pin.save(update_fields=["holds"])
-        if holds or held_before:
+        if is_blocking or held_before:
             _record_pin_event(environment, pin)
-    elif pin and not pin_is_live and (holds or not (live and live.rolled_back_by)):  # manual rollback or roll-forward
+    elif (
+        pin and not pin_is_live and (is_blocking or not (live and live.rolled_back_by))
+    ):  # manual rollback or roll-forward
         pin.lifted_at = report.fetched_at
         pin.save(update_fields=["lifted_at"])
         record_event(events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment))
         pin = None
-    if holds and live and pin is None:
+    if is_blocking and live and pin is None:
         since = (report.pinned.since if report.pinned else None) or report.fetched_at
         scope_fields = {"organisation_id": environment.organisation_id, "environment": environment}
         _record_pin_event(environment, Pin.objects.create(**scope_fields, deployment=live, holds=True, since=since))

@@ -53,7 +53,10 @@ def request_redeployment(
     pin = _lock_blocking_pin(environment, content["version"])
     policy_decision = _evaluate_policy(environment)
     require_other_approver(
-        environment.organisation_id, policy_decision.demand, by=by, advice="assign an approver role to a second user."
+        environment.organisation_id,
+        policy_decision.required_approvers,
+        by=by,
+        advice="assign an approver role to a second user.",
     )
     content["pin"] = str(pin.pk)
     approval_request = approval_requests.request_approval(

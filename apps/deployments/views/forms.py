@@ -125,6 +125,7 @@ class EditServiceForm(ServiceForm):
             for name in (other_service.slug, other_service.name)
         }
         values = dict(self.cleaned_data)
+        values["components"] = values.pop("parts")
         dependencies = [
             service_description.parse_dependency(line, services_by_name) for line in values.pop("dependencies")
         ]

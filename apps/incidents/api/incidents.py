@@ -118,9 +118,9 @@ def create_incident(request: Request, body: NewIncident) -> Status:
     rest_api.require_scope(request, rest_api.WRITE)
     service = rest_api.resolve_reference(Service, request, "service", slug=body.service)
     environment = rest_api.resolve_reference(service.environments.all(), request, "environment", name=body.environment)
-    fields = body.model_dump(exclude={"service", "environment"})
+    fields = body.model_dump(exclude={"service", "environment", "parts"})
     fields |= {
-        "parts": resolve_components(request, service, body.parts),
+        "components": resolve_components(request, service, body.parts),
         "clients": resolve_clients(request, body.clients),
     }
     incident = lifecycle.declare(

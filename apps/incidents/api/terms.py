@@ -91,7 +91,7 @@ def set_affected(request: Request, id: str, body: Marks) -> dict[str, Any]:
     incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
     components = None if body.parts is None else resolve_components(request, incident.service, body.parts)
     clients = None if body.clients is None else resolve_clients(request, body.clients)
-    mark_affected(incident, by=request.actor, parts=components, clients=clients)
+    mark_affected(incident, by=request.actor, components=components, clients=clients)
     return as_json(
         Incident.objects.with_related().get(pk=incident.pk),
         can_see_internal(request.actor, incident),

@@ -64,7 +64,7 @@ class Overview:
 
     situations: list[Situation]
     other_incidents: list[Incident]
-    places: list[Environment]  # all production environments
+    environments: list[Environment]  # all production environments
     production: list[ProductionSummary]  # the listed ones
     due_items: list[DueItem]
     recent_incidents: list[Incident]
@@ -82,7 +82,7 @@ class Overview:
         """The environments that currently breach a threshold, with or without an incident."""
         return [
             (environment, self.health[environment.pk])
-            for environment in self.places
+            for environment in self.environments
             if self.health[environment.pk].state == "broken"
         ]
 
@@ -119,7 +119,7 @@ def build_overview(
     return Overview(
         situations=[build_situation(incident, person) for incident in active[:MAX_INCIDENT_CARDS]],
         other_incidents=active[MAX_INCIDENT_CARDS:],
-        places=environments,
+        environments=environments,
         production=production,
         health=health,
         rollback_blocker=_lazy(lambda: _get_rollback_blocker(organisation_id, production)),

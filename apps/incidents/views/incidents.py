@@ -105,6 +105,7 @@ def new_incident(request: Request) -> HttpResponse:
     if form.is_valid():
         fields = form.cleaned_data
         environment = fields.pop("environment")
+        fields["components"] = fields.pop("parts")
         try:
             incident = lifecycle.declare_once(
                 request.organisation, by=request.person, service=environment.service, environment=environment, **fields
@@ -215,7 +216,8 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     form = AffectedForm(request.POST, incident=incident)
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
-    affected.mark_affected(incident, by=request.person, **form.cleaned_data)
+    fields = dict(form.cleaned_data)
+    affected.mark_affected(incident, by=request.person, components=fields.pop("parts"), **fields)
     return _redirect_with_success(request, pk, "Affected components and clients saved.")
 
 

@@ -44,7 +44,7 @@ def change_list(request: Request) -> HttpResponse:
         "period": dates,
         "csv_url": f"{query_string}&format=csv",
     }
-    return render(request, "figures/changes.html", context)
+    return render(request, "metrics/segregation_of_duties.html", context)
 
 
 @require_POST

@@ -34,8 +34,8 @@ def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> Su
         approvals.due_minutes,
         approvals.expires_minutes,
         fallback,
-        told_after=approvals.told_after,
-        ladder=escalation_policy,
+        acknowledgement_roles=approvals.told_after,
+        escalation_policy=escalation_policy,
     )
 
 

@@ -37,7 +37,7 @@ class ProviderCheck:
 class OrganisationContext:
     """Facts about the organisation that the linter needs. None means unknown, and produces no findings.
 
-    `holders` are the active people in each role, and `rights` each role's permissions in any scope.
+    `holders` are the active people in each role, and `permissions_by_role` each role's permissions in any scope.
     `playbooks` maps every slug to its definition, or to None if the playbook is unavailable. `stale` explains
     why this playbook may be out of date, if it is the published revision.
     """
@@ -45,7 +45,7 @@ class OrganisationContext:
     holders: Mapping[str, frozenset[str]] | None = None
     playbooks: Mapping[str, Definition | None] | None = None
     stale: tuple[tuple[str, str], ...] = ()  # (field, message)
-    rights: Mapping[str, frozenset[str]] | None = None
+    permissions_by_role: Mapping[str, frozenset[str]] | None = None
 
 
 @dataclass(frozen=True)

@@ -36,4 +36,4 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
 
 
 def _get_requirement(approvals: Approvals) -> Mapping[str, Any]:
-    return build_rule(approvals, "").demand
+    return build_rule(approvals, "").required_approvers

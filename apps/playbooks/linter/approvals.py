@@ -94,7 +94,9 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         return
     reported: set[str] = set()
     for path, rule in iter_approval_rules(definition):
-        slot_roles = [[role for role in slot if role in holders] for slot in expand_slots(build_rule(rule, "").demand)]
+        slot_roles = [
+            [role for role in slot if role in holders] for slot in expand_slots(build_rule(rule, "").required_approvers)
+        ]
         if not all(slot_roles):
             continue  # unknown roles are reported by check_roles_exist
         candidates = [_get_role_holders(holders, slot) for slot in slot_roles]
@@ -119,7 +121,7 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
 
 def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a required approver role lacks the permission needed in production, such as for a restore."""
-    role_permissions = catalogue.context.rights
+    role_permissions = catalogue.context.permissions_by_role
     if role_permissions is None:
         return
     for path, rule in iter_approval_rules(definition):
@@ -129,7 +131,7 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
             "rollback.start", scopes=(ANY_PRODUCTION_SCOPE,), impacts=get_playbook_impacts(approved_part, catalogue)
         )
         required_permission = situation.elevated_permission or APPROVE
-        for roles in expand_slots(build_rule(rule, "").demand):
+        for roles in expand_slots(build_rule(rule, "").required_approvers):
             if (
                 all(role in role_permissions and required_permission not in role_permissions[role] for role in roles)
                 and roles

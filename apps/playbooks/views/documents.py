@@ -112,7 +112,7 @@ def print_view(request: Request, slug: str, number: int) -> HttpResponse:
         "playbook": revision.playbook,
         "elements": parse_printed_playbook(render_markdown(revision)),
     }
-    return render(request, "playbooks/paper.html", context)
+    return render(request, "playbooks/print.html", context)
 
 
 @require_GET

@@ -118,4 +118,4 @@ def _render_section(
     context = contexts.build_section_context(
         playbook, section, form, request.person, unsaved_content=_apply_form_input(playbook, section, form), **kwargs
     )
-    return render(request, "playbooks/part.html", context, status=status)
+    return render(request, "playbooks/section.html", context, status=status)

@@ -186,7 +186,7 @@ def _build_rollback_offer(
     declared_losses = [*(loss.text for loss in definition.all_losses), *reverted.losses]
     losses = [*filter(None, [schema_loss]), *declared_losses]
     return RecoveryOffer(
-        way=RecoveryStrategy.ROLLBACK,
+        strategy=RecoveryStrategy.ROLLBACK,
         name=definition.name,
         playbook=definition.slug,
         agree_minutes=0 if policy_decision.needs_no_approval else policy_decision.due_minutes or DUE_MINUTES,
@@ -194,7 +194,7 @@ def _build_rollback_offer(
         reach=recovery.reach if recovery else _infer_reach(definition),
         data_loss=data_loss,
         lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],
-        who=describe_requirement(policy_decision.demand, role_labels),
+        who=describe_requirement(policy_decision.required_approvers, role_labels),
         impact=recovery.impact if recovery else definition.summary,
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
@@ -247,7 +247,7 @@ def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -
     ]
     most_detailed = max(forward_definitions, key=lambda definition: len(definition.steps), default=None)
     return RecoveryOffer(
-        way=RecoveryStrategy.HOTFIX,
+        strategy=RecoveryStrategy.HOTFIX,
         name="Fix and roll forward",
         playbook=most_detailed.slug if most_detailed else "",
         run_minutes=answers.fix_minutes,
@@ -259,7 +259,7 @@ def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -
 
 def _build_deferral_offer() -> RecoveryOffer:
     return RecoveryOffer(
-        way=RecoveryStrategy.LATER,
+        strategy=RecoveryStrategy.LATER,
         name="Defer to a regular release",
         impact="The impact continues until that release.",
         best_for="A minor issue that users can tolerate.",

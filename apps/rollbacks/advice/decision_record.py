@@ -55,7 +55,7 @@ def record_choice(
         name=selected.offer.name,
         against="" if selected is recommended else f" instead of the recommended “{recommended.offer.name}”",
         reason=reason or assessment.advice.reason,
-        way=selected.offer.way,
+        way=selected.offer.strategy,
         playbook=selected.offer.playbook,
         as_advised=selected is recommended,
         advice=assessment.advice.reason,
@@ -79,7 +79,7 @@ def option_as_json(option: RankedOption) -> dict[str, Any]:
     """Serialize a recovery option for the API and the audit log."""
     offer = option.offer
     return {
-        "way": offer.way,
+        "way": offer.strategy,
         "playbook": offer.playbook or None,
         "name": offer.name,
         "agree_minutes": offer.agree_minutes,

@@ -122,7 +122,7 @@ def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
         plan=parse_plan(draft.canonical),
         rows=rows,
         findings=list(draft.findings),
-        approvers=describe_requirement(draft.policy_decision.demand, role_labels),
+        approvers=describe_requirement(draft.policy_decision.required_approvers, role_labels),
         approval_reason=draft.policy_decision.explanation,
         estimated_duration=timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
         actual_run=actual_run,

@@ -40,7 +40,7 @@ class RecoveryOffer:
     `run_minutes` counts from approval and is None if unknown. `estimate_source` names where that estimate comes from.
     """
 
-    way: RecoveryStrategy
+    strategy: RecoveryStrategy
     name: str
     playbook: str = ""
     agree_minutes: int = 0
@@ -90,7 +90,7 @@ class Advice:
     def displayed_options(self) -> tuple[RankedOption, ...]:
         """The options to display, limited to the best `MAX_ROLLBACK_OPTIONS` rollback playbooks."""
         rollback_slugs = [
-            option.offer.playbook for option in self.options if option.offer.way == RecoveryStrategy.ROLLBACK
+            option.offer.playbook for option in self.options if option.offer.strategy == RecoveryStrategy.ROLLBACK
         ]
         hidden_slugs = set(rollback_slugs[MAX_ROLLBACK_OPTIONS:])
         return tuple(option for option in self.options if option.offer.playbook not in hidden_slugs)
@@ -101,9 +101,9 @@ def rank_options(
 ) -> Advice:
     """Rank the offers against `deadline`, the end of the RTO. `offers` must include a hotfix."""
     options = sorted((_evaluate_offer(offer, judgement, now, deadline) for offer in offers), key=_sort_key)
-    rollback = next((option for option in options if option.offer.way == RecoveryStrategy.ROLLBACK), None)
-    hotfix = next(option for option in options if option.offer.way == RecoveryStrategy.HOTFIX)
-    deferral = next((option for option in options if option.offer.way == RecoveryStrategy.LATER), None)
+    rollback = next((option for option in options if option.offer.strategy == RecoveryStrategy.ROLLBACK), None)
+    hotfix = next(option for option in options if option.offer.strategy == RecoveryStrategy.HOTFIX)
+    deferral = next((option for option in options if option.offer.strategy == RecoveryStrategy.LATER), None)
     recommended = (
         deferral
         if deferral and judgement.recommendations == {Recommendation.LATER}
@@ -118,10 +118,10 @@ def rank_options(
 
 def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, deadline: datetime) -> RankedOption:
     finish_at = None if offer.minutes is None else now + timedelta(minutes=offer.minutes)
-    if offer.way == RecoveryStrategy.ROLLBACK:
+    if offer.strategy == RecoveryStrategy.ROLLBACK:
         matrix_selected = offer.playbook in judgement.playbooks
     else:
-        matrix_selected = offer.way in {
+        matrix_selected = offer.strategy in {
             STRATEGY_BY_MATRIX_ACTION[matrix_action] for matrix_action in judgement.recommendations
         }
     return RankedOption(offer, finish_at, None if finish_at is None else finish_at <= deadline, matrix_selected)
@@ -198,7 +198,7 @@ def _format_matrix_reason(
     recommended: RankedOption, rollback: RankedOption | None, hotfix: RankedOption, judgement: Assessment
 ) -> str:
     """Return a sentence citing the decision matrix if it favoured a slower option, otherwise an empty string."""
-    strategy = recommended.offer.way
+    strategy = recommended.offer.strategy
     if strategy == RecoveryStrategy.LATER:
         return "Your decision matrix allows deferring this to a regular release. "
     if rollback is None or hotfix.offer.minutes is None or rollback.offer.minutes is None:
@@ -215,7 +215,7 @@ def _format_matrix_reason(
 
 def find_option(options: Sequence[RankedOption], strategy: str, playbook: str = "") -> RankedOption | None:
     """Return the option with this strategy, or None. `playbook` is compared only for rollbacks."""
-    matches = (option for option in options if option.offer.way == strategy)
+    matches = (option for option in options if option.offer.strategy == strategy)
     return next(
         (option for option in matches if strategy != RecoveryStrategy.ROLLBACK or option.offer.playbook == playbook),
         None,

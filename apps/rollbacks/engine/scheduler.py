@@ -165,11 +165,11 @@ def _request_manual_comparison(step: StepSnapshot) -> Decision:
 
 
 def _decide_step_start(step: StepSnapshot) -> Decision:
-    if step.agreement == StepApprovalState.NEEDED:
+    if step.approval_state == StepApprovalState.NEEDED:
         return RequestApproval(step.position)
-    if step.agreement == StepApprovalState.ASKED:
+    if step.approval_state == StepApprovalState.ASKED:
         return Idle()
-    if step.agreement == StepApprovalState.REFUSED:
+    if step.approval_state == StepApprovalState.REFUSED:
         return AskOperator(step.position, step.message)
     return PassGate(step.position) if step.kind == "gate" else BeginStep(step.position)
 
@@ -181,7 +181,7 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
             continue
         attempts = step.attempts.get(part, ())
         decision = fail_if_optional(step, _decide_attempt(step, attempts, now, Send(step.position, part)))
-        is_retry = bool(attempts) and attempts[-1].number > step.allowed_after
+        is_retry = bool(attempts) and attempts[-1].number > step.last_reviewed_attempt
         if is_retry and step.tried_until and now >= step.tried_until:
             return Fail(step.position, attempts[-1].message)
         return decision
@@ -193,10 +193,10 @@ def _decide_attempt(
 ) -> Decision:
     """Decide whether to send, wait, fail or escalate, based on a part's last attempt.
 
-    Attempts up to `step.allowed_after` precede an operator's retry and do not count.
+    Attempts up to `step.last_reviewed_attempt` precede an operator's retry and do not count.
     """
     last_attempt = attempts[-1] if attempts else None
-    if last_attempt is None or last_attempt.number <= step.allowed_after:
+    if last_attempt is None or last_attempt.number <= step.last_reviewed_attempt:
         return send
     if (last_attempt.state == AttemptState.CONFLICT and not last_attempt.retryable) or last_attempt.needs_operator:
         return AskOperator(step.position, last_attempt.message)
@@ -205,7 +205,7 @@ def _decide_attempt(
         and not last_attempt.retryable
     ):
         return Fail(step.position, last_attempt.message)
-    attempt_count = last_attempt.number - step.allowed_after
+    attempt_count = last_attempt.number - step.last_reviewed_attempt
     if attempt_count >= step.max_attempts:
         return AskOperator(
             step.position,
@@ -242,7 +242,7 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
         (step for step in run.steps if step.state == StepState.FAILED and step.on_failure == "compensate"),
         None,
     )
-    rejected_step = next((step for step in run.steps if step.agreement == StepApprovalState.REFUSED), None)
+    rejected_step = next((step for step in run.steps if step.approval_state == StepApprovalState.REFUSED), None)
     cause = failed_step or rejected_step
     return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, cause.message if cause else ""))
 

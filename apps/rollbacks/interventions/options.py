@@ -162,8 +162,8 @@ def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operato
     if policy_decision.name != default_rule.name:
         return (
             (
-                f"{describe_requirement(policy_decision.demand, get_role_names(rollback.organisation_id))}, "
-                f"as required by “{policy_decision.name}”"
+                f"{describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))}"
+                f", as required by “{policy_decision.name}”"
             ),
             "",
         )
@@ -229,7 +229,7 @@ RETRY_SAFETY_MESSAGES = {
 def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
     start_rule, permission_code = get_start_rule(rollback)
     policy_decision = evaluate_for_run(rollback, SKIP_KIND, default_rule=start_rule, permission_code=permission_code)
-    approvers_text = format_approvers(policy_decision.demand, get_role_names(rollback.organisation_id))
+    approvers_text = format_approvers(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
     if toggle_name := get_required_cleanup(rollback, step):
         denial_reason = (
             denial_reason

@@ -234,7 +234,9 @@ def _request_approval(
             approval=str(existing_request.pk),
             state=rollback.state,
         )
-    require_other_approver(rollback.organisation_id, policy_decision.demand, by=by, advice=SECOND_APPROVER_HINT)
+    require_other_approver(
+        rollback.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_APPROVER_HINT
+    )
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
     return lifecycle.request_approval(
         organisation=rollback.organisation,

@@ -73,12 +73,12 @@ def _snapshot_step(
         attempts=apply_attempts,
         put_back=undo_attempts,
         max_attempts=step.max_attempts,
-        allowed_after=step.last_reviewed_attempt,
+        last_reviewed_attempt=step.last_reviewed_attempt,
         can_be_put_back=bool(planned_step.spec.get("compensation")),
         compensated=step.compensated,
         undo_until=step.undo_until,
         message=step.message,
-        agreement=step.agreement,
+        approval_state=step.agreement,
         interruptible=planned_step.spec.get("interruptible", True),
         turns_on=planned_step.spec.get("turns_on", ""),
         turns_off=planned_step.spec.get("turns_off", ""),
@@ -112,7 +112,7 @@ class StepSnapshot:
     """The scheduler's view of a step.
 
     - `parts` are applied one by one; those in `already` were already in the desired state.
-    - `allowed_after` is the number of the latest attempt when an operator requested a retry.
+    - `last_reviewed_attempt` is the number of the latest attempt when an operator requested a retry.
     - A step that is not `interruptible` runs to completion at the provider.
     - `turns_on` and `turns_off` name the toggle that the step switches.
     - A row count check has `to_count` until rows are counted; `uncounted` is why that failed.
@@ -130,12 +130,12 @@ class StepSnapshot:
     attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     put_back: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     max_attempts: int = 5
-    allowed_after: int = 0
+    last_reviewed_attempt: int = 0
     can_be_put_back: bool = False
     compensated: bool = False
     undo_until: datetime | None = None
     message: str = ""
-    agreement: str = StepApprovalState.NONE
+    approval_state: str = StepApprovalState.NONE
     interruptible: bool = True
     turns_on: str = ""
     turns_off: str = ""

@@ -24,7 +24,7 @@ class OmittedStep:
     """A step omitted from the plan, with the reason as a clause."""
 
     name: str
-    because: str
+    reason: str
 
 
 def build_condition_facts(
@@ -80,14 +80,14 @@ def preview_steps(definition: Definition, facts: Mapping[str, Any]) -> list[tupl
     filtered, omitted = select_steps(definition, facts)
     omitted_iter = iter(omitted)
     included_ids = {id(step) for step in filtered.steps}
-    return [(step, "" if id(step) in included_ids else next(omitted_iter).because) for step in definition.steps]
+    return [(step, "" if id(step) in included_ids else next(omitted_iter).reason) for step in definition.steps]
 
 
 def require_effective_plan(full_definition: Definition, steps: Iterable[Step], omitted: Sequence[OmittedStep]) -> None:
     """Raise `InvalidInputError` if the conditions leave only checks and notifications."""
     if any(_makes_changes(step) for step in steps) or not any(_makes_changes(step) for step in full_definition.steps):
         return
-    reasons = "; ".join(f"“{omitted_step.name}” because {omitted_step.because}" for omitted_step in omitted)
+    reasons = "; ".join(f"“{omitted_step.name}” because {omitted_step.reason}" for omitted_step in omitted)
     raise InvalidInputError(
         f"{full_definition.name} would make no changes in this environment. Skipped steps: {reasons}. Select "
         "another playbook.",
@@ -116,7 +116,7 @@ def validate_toggles(steps: Sequence[StepSpec]) -> None:
 
 def serialize_omitted(omitted: Iterable[OmittedStep]) -> list[OmittedStepSpec]:
     """Return the plan's `left_out` entries."""
-    return [{"name": omitted_step.name, "because": omitted_step.because} for omitted_step in omitted]
+    return [{"name": omitted_step.name, "because": omitted_step.reason} for omitted_step in omitted]
 
 
 def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, Any]) -> set[int]:

@@ -82,7 +82,7 @@ def evaluate_for_run(
         procedure=plan["playbook"]["slug"],
         scopes=get_environment_scopes(rollback.environment, reaches_production="production" in plan),
         impacts=incident.impacts | _get_plan_impacts(plan, position),
-        right=permission_code,
+        required_permission=permission_code,
     )
     return evaluate_situation(rollback.organisation_id, situation, default_rule)
 
@@ -240,7 +240,7 @@ def get_approval_blockers(
         for spec in steps
         if (requirement := spec.get("approvals")) and (reason := get_blocker(requirement, requirement["right"]))
     )
-    return get_blocker(policy_decision.demand, policy_decision.right), next(step_blockers, "")
+    return get_blocker(policy_decision.required_approvers, policy_decision.required_permission), next(step_blockers, "")
 
 
 def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:

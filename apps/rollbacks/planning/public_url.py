@@ -40,7 +40,7 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Return a warning for each skipped check, and for the served version if it would have been verified."""
-    warnings = [f"The check “{check.name}” will be skipped: {check.because}." for check in dict.fromkeys(skipped)]
+    warnings = [f"The check “{check.name}” will be skipped: {check.reason}." for check in dict.fromkeys(skipped)]
     if moves_traffic and environment.serving and not environment.public_url:
         warnings.append(f"The live version cannot be verified externally: {environment} has no public URL.")
     return warnings

@@ -233,15 +233,15 @@ def _preview_approval(
         requester=request.person,
         environment=incident.environment,
         service_id=incident.service_id,
-        required_permission=policy_decision.right,
+        required_permission=policy_decision.required_permission,
         incident=incident,
     )
     return {
         "needs_no_approval": policy_decision.needs_no_approval,
         "unreachable": None
         if policy_decision.needs_no_approval
-        else find_unreachable(approval_request, expand_slots(policy_decision.demand)),
-        "approvers": describe_requirement(policy_decision.demand, get_role_names(incident.organisation_id)),
+        else find_unreachable(approval_request, expand_slots(policy_decision.required_approvers)),
+        "approvers": describe_requirement(policy_decision.required_approvers, get_role_names(incident.organisation_id)),
         "explanation": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
         "due_minutes": policy_decision.due_minutes,
         "expires_minutes": policy_decision.expires_minutes,

@@ -78,7 +78,7 @@ def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
     """Describe the vote count and the outstanding approvers, for a viewer who has already approved."""
     pending_approvers = [f"{row['name']} ({row['role']})" for row in card["rows"] if row["state"] == "waiting"]
     return (
-        f"You approved. {card['agreed']} of {card['needed']} approvals; waiting for "
+        f"You approved. {card['approval_count']} of {card['needed']} approvals; waiting for "
         f"{join_names(pending_approvers, 'and')}."
     )
 

@@ -1,0 +1,160 @@
+"""The portal's tag library, loaded into every template as a builtin and documented in docs/interface.md."""
+
+from collections.abc import Iterable, Mapping
+from types import ModuleType
+from typing import Any
+
+from django import template
+from django.forms import BaseForm, CheckboxInput
+from django.forms.boundfield import BoundField
+from django.forms.utils import flatatt
+from django.utils import timezone
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from apps.accounts import form_origin
+from apps.accounts.parsing import phones
+from apps.communications import status_labels
+from apps.playbooks.documents.print_page import parse_instructions
+from rollback_portal.distribution import format_command
+from rollback_portal.templatetags import assets, bars, charts, formatting, marks, stems, times
+
+register = template.Library()
+
+register.simple_tag(assets.stylesheets, name="stylesheets")
+register.simple_tag(assets.scripts, name="scripts")
+register.simple_tag(marks.icon, name="icon")
+register.simple_tag(marks.mark, name="mark")
+register.simple_tag(marks.severity, name="severity")
+register.simple_tag(times.render_timestamp, name="timestamp")
+register.simple_tag(times.countdown, name="countdown")
+register.simple_tag(times.elapsed, name="elapsed")
+register.simple_tag(bars.time_bar, name="time_bar")
+register.simple_tag(bars.clock_bar, name="clock_bar")
+register.simple_tag(bars.recovery_rail, name="recovery_rail")
+register.simple_tag(bars.impact_bar, name="impact_bar")
+register.simple_tag(charts.error_chart, name="error_chart")
+register.simple_tag(stems.stem_chart, name="stem_chart")
+register.simple_tag(format_command, name="cli_command")
+
+register.filter("attributes", flatatt)
+register.filter("duration", formatting.duration)
+register.filter("tel_url", phones.to_tel_url)
+register.filter("clock_left", times.clock_left)
+register.filter("short_hash", formatting.short_hash)
+register.filter("visible", formatting.visible)
+register.filter("parse_instructions", parse_instructions)
+register.filter("plural", formatting.plural)
+register.filter("initials", formatting.initials)
+register.filter("percent", formatting.percent)
+register.filter("split", formatting.split)
+
+
+@register.simple_tag
+def html_attributes(theme: str = "") -> SafeString:
+    """Render the `html` element's attributes: language, theme, the viewer's time zone and the server time."""
+    now = timezone.now()
+    return format_html(
+        'lang="en" data-zone="{}" data-zone-name="{}" data-now="{}"{}',
+        timezone.get_current_timezone_name(),
+        times.get_zone_name(now),
+        now.isoformat(timespec="milliseconds"),
+        format_html(' data-theme="{}"', theme) if theme in ("light", "dark") else "",
+    )
+
+
+@register.simple_tag(takes_context=True)
+def csrf_token(context: template.Context) -> str:
+    """Render the CSRF token and the organisation in which the form was opened. Overrides Django's tag."""
+    origin = form_origin.render_hidden_field(getattr(context, "request", None))
+    token = context.get("csrf_token")
+    return (
+        format_html('<input type="hidden" name="csrfmiddlewaretoken" value="{}">{}', token, origin) if token else origin
+    )
+
+
+@register.simple_tag
+def time_zone_label() -> str:
+    """Return the label of the current time zone, such as `AEST (UTC+10)`."""
+    return times.format_zone(timezone.now())
+
+
+@register.simple_tag(name="status_labels")
+def get_status_page_labels() -> ModuleType:
+    """Return the status page labels module: `{% status_labels as labels %}`, then `{{ labels.UPDATE_OVERDUE }}`."""
+    return status_labels
+
+
+@register.simple_tag
+def current_time() -> str:
+    """Return the current time for the top bar, such as `14:11:24 AEST`."""
+    now = timezone.now()
+    return f"{timezone.localtime(now):%H:%M:%S} {times.get_zone_name(now)}"
+
+
+@register.simple_tag
+def vote_mark(state: object) -> marks.Mark:
+    """Return a vote's mark, for its label and tone at the end of a row."""
+    return marks.get_mark(state, "vote")
+
+
+@register.simple_tag
+def step_label(state: object, label: str = "") -> SafeString:
+    """Render only the label of a step's state. Its icon is at the start of the row."""
+    state_mark = marks.get_mark(state, "step")
+    return format_html(
+        '<span class="mark" data-tone="{}"><span class="mark-word" aria-hidden="true">{}</span></span>',
+        state_mark.tone,
+        label or state_mark.label,
+    )
+
+
+@register.inclusion_tag("parts/_live_icons.html")
+def live_icons() -> dict[str, Any]:
+    """Render the live indicator's three icons, of which its state shows one."""
+    return {"live_icons": (("live", "radio"), ("reconnecting", "refresh-cw"), ("stale", "wifi-off"))}
+
+
+@register.inclusion_tag("parts/_progress_indicators.html")
+def progress_indicators(indicators: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Render the three joined status indicators: requested, accepted and serving."""
+    return {"indicators": indicators}
+
+
+@register.inclusion_tag("parts/_field.html")
+def field(field: BoundField) -> dict[str, Any]:
+    """Render a form field with its label, hint and error."""
+    described_by = [f"{field.auto_id}_hint"] if field.help_text else []
+    described_by += [f"{field.auto_id}_error"] if field.errors else []
+    kind = getattr(field.field.widget, "input_type", "") or type(field.field.widget).__name__.lower()
+    is_checkbox = isinstance(field.field.widget, CheckboxInput)
+    choices = (
+        [subwidget.data for subwidget in field.subwidgets]
+        if kind in ("radio", "checkbox") and not is_checkbox
+        else None
+    )
+    widget = field.as_widget(attrs=_build_aria_attributes(field, described_by)) if choices is None else ""
+    return {"field": field, "widget": widget, "choices": choices, "kind": kind, "is_checkbox": is_checkbox}
+
+
+def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, Any]:
+    attributes: dict[str, Any] = {"aria-describedby": " ".join(described_by)} if described_by else {}
+    return {**attributes, "aria-invalid": "true"} if field.errors else attributes
+
+
+@register.inclusion_tag("parts/_form.html")
+def fields(form: BaseForm) -> dict[str, Any]:
+    """Render all fields of a form and its non-field errors. The page supplies the `form` element."""
+    return {"form": form}
+
+
+@register.simple_block_tag
+def dialog(content: str, id: str, title: str, lead: str = "") -> SafeString:
+    """Wrap `content` in a modal dialog. A button's `commandfor` opens it, and `command="close"` closes it."""
+    return format_html(
+        '<dialog class="dialog" id="{0}" aria-labelledby="{0}-title"><h2 id="{0}-title">{1}</h2>{2}{3}</dialog>',
+        id,
+        title,
+        format_html('<p class="second">{}</p>', lead) if lead else "",
+        content,
+    )

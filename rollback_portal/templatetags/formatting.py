@@ -1,0 +1,97 @@
+"""Formats values for display. The output must match static/js/formatting.js."""
+
+import unicodedata
+from datetime import timedelta
+
+INVISIBLE_CATEGORIES = {"Cc", "Cf", "Co", "Cn", "Zl", "Zp"}  # control, format, private, unassigned, separators
+MINUTE, HOUR, DAY = 60, 3600, 86_400
+
+
+def to_seconds(value: object) -> float:
+    """Convert a number or timedelta to seconds, never below zero."""
+    seconds = value.total_seconds() if isinstance(value, timedelta) else float(str(value))
+    return max(0.0, seconds)
+
+
+def duration(value: object) -> str:
+    """Format a duration as `3m 5s`, `24m`, `2h 10m` or `4 days`, or a dash if absent."""
+    if value is None or value == "":
+        return "–"
+    exact_seconds = to_seconds(value)
+    if 0 < exact_seconds < 1:
+        return f"{exact_seconds:.1f}s"
+    seconds = int(exact_seconds + 0.5) if exact_seconds < MINUTE else int(exact_seconds)
+    if seconds < MINUTE:
+        return f"{seconds}s"
+    if seconds < HOUR:
+        minutes, remainder = divmod(seconds, MINUTE)
+        return f"{minutes}m {remainder}s" if remainder else f"{minutes}m"
+    if seconds < DAY:
+        hours, remainder = divmod(seconds // MINUTE, 60)
+        return f"{hours}h {remainder}m" if remainder else f"{hours}h"
+    return plural(seconds // DAY, "day,days")
+
+
+def format_age(value: object) -> str:
+    """Format an age in a single unit: `40s`, `9m`, `2h` or `6 days`."""
+    seconds = int(to_seconds(value))
+    if seconds < MINUTE:
+        return f"{seconds}s"
+    if seconds < HOUR:
+        return f"{seconds // MINUTE}m"
+    if seconds < 2 * DAY:
+        return f"{seconds // HOUR}h"
+    return plural(seconds // DAY, "day,days")
+
+
+def format_clock(value: object) -> str:
+    """Format a duration as `2:48`, or as `1:02:48` from one hour."""
+    seconds = int(to_seconds(value))
+    hours, remainder = divmod(seconds, HOUR)
+    minutes, seconds = divmod(remainder, MINUTE)
+    return f"{hours}:{minutes:02d}:{seconds:02d}" if hours else f"{minutes}:{seconds:02d}"
+
+
+def plural(count: object, forms: str) -> str:
+    """Return the count with the matching form: `7 steps` for 7 and `step,steps`."""
+    singular, plural_form = forms.split(",", 1)
+    return f"{count} {singular if str(count) == '1' else plural_form}"
+
+
+def percent(value: object) -> str:
+    """Format a percentage with at most one decimal: `34.2%`, `100%`."""
+    if value is None or value == "":
+        return "–"
+    text = f"{float(str(value)):.1f}"
+    return f"{text.removesuffix('.0')}%"
+
+
+def split(text: str) -> list[str]:
+    """Split text on whitespace, for looping in a template."""
+    return text.split()
+
+
+def short_hash(value: object) -> str:
+    """Return the first 12 characters of a hash, which is enough for visual comparison."""
+    return str(value or "")[:12]
+
+
+def initials(name: object) -> str:
+    """Return `PN` for Priya Nair, or one letter for a single word."""
+    name_parts = str(name or "").split()
+    return "".join(word[0] for word in (name_parts[:1] + name_parts[1:][-1:])).upper() or "?"
+
+
+def visible(text: object) -> str:
+    """Escape control and bidi characters, so that they cannot hide or reorder text.
+
+    Covers the Unicode general categories Cc, Cf, Co, Cn, Zl and Zp. Newlines and tabs are kept.
+    """
+    raw_text = str(text or "")
+    return raw_text if raw_text.isprintable() else "".join(map(_escape_invisible, raw_text))
+
+
+def _escape_invisible(character: str) -> str:
+    if character in "\n\t" or unicodedata.category(character) not in INVISIBLE_CATEGORIES:
+        return character
+    return f"␣U+{ord(character):04X}"
