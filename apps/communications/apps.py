@@ -100,7 +100,7 @@ class CommunicationsConfig(AppConfig):
         )
         stream.register_credential_validator(live.LINK_ADMISSION, shared_links.filter_active_ids)
 
-        register_profile_section("communications/_reached.html", reachability.get_person_context)
+        register_profile_section("communications/_notification_channels.html", reachability.get_person_context)
         register_profile_section("communications/_chat_accounts.html", accounts.get_profile_context)
         register_due_item_provider(posting.list_due_updates)
         register_reminder_provider(posting.get_stakeholder_reminder)

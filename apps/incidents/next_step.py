@@ -114,7 +114,7 @@ def register_due_item_provider(provider: Callable[[UUID], list[DueItem]]) -> Non
 def register_triage_provider(provider: Callable[[UUID, Mapping[str, Any]], dict[str, Any]]) -> None:
     """Register `provider(organisation_id, form_data)`, which helps to assess severity on the declaration form.
 
-    It returns the context for `rollbacks/_judged.html`.
+    It returns the context for `rollbacks/_suggested_severity.html`.
     """
     _triage_providers.append(provider)
 

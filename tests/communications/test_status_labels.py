@@ -11,8 +11,8 @@ from apps.communications import status_labels
 from tests.conventions.sources import ROOT, list_module_paths
 
 TEMPLATES = [
-    *(f"templates/communications/{name}.html" for name in ("public", "_told", "_status", "status", "link")),
-    *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_words")),
+    *(f"templates/communications/{name}.html" for name in ("public", "_public_updates", "_status", "status", "link")),
+    *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_details")),
     "templates/parts/_impact_legend.html",
 ]
 MODULES = [

@@ -144,7 +144,7 @@ def notification_log(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     may(request.person, SEE_INTERNAL, approval_request).raise_if_denied()
     context = {"approval_request": approval_request, **reachability.get_notification_log(approval_request)}
-    return render(request, "communications/asked.html", context)
+    return render(request, "communications/request_notifications.html", context)
 
 
 def _render_settings(request: Request, form: NotificationSettingsForm | None = None, status: int = 200) -> HttpResponse:
@@ -161,4 +161,4 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
         "application_server_key": devices.get_application_server_key(),
         **reachability.get_person_context(person),
     }
-    return render(request, "communications/ways.html", context, status=status)
+    return render(request, "communications/notification_settings.html", context, status=status)

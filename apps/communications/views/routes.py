@@ -160,7 +160,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
         "linked_incidents": pagerduty_incidents.list_references(incident),
         "email_counts": mailing.count_emails_by_state(incident.pk),
     }
-    return render(request, "communications/sent.html", context)
+    return render(request, "communications/notification_log.html", context)
 
 
 @require_POST

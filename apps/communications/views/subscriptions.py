@@ -55,7 +55,7 @@ def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
         subscriptions.unsubscribe(word)
     subscription = find_subscription(word)
     if subscription is None:
-        return _make_private(render(request, "communications/subscription_over.html"))
+        return _make_private(render(request, "communications/unsubscribed.html"))
     selected_ids = list(subscription.components.values_list("component_id", flat=True))
     form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), selected_ids=selected_ids)
     context = {"subscription": subscription, "form": form, "token": word, "was_saved": "kept" in request.GET}
@@ -95,7 +95,7 @@ def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **t
             status = error.status
         else:
             context["sent_to"] = form.cleaned_data["address"].strip()
-            return _make_private(render(request, "communications/subscription_asked.html", context))
+            return _make_private(render(request, "communications/subscription_requested.html", context))
     elif form.errors:
         status = 422
     context["can_subscribe"] = subscriptions.get_email_connection(organisation) is not None

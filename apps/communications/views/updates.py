@@ -142,7 +142,7 @@ def pending_updates(request: Request, pk: UUID) -> HttpResponse:
         "pending_updates": approval.get_pending(incident),
         "strip": build_header_context(incident),
     }
-    return render(request, "communications/waiting.html", context)
+    return render(request, "communications/pending_updates.html", context)
 
 
 @require_POST

@@ -27,7 +27,7 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
     context = {"incident": incident, "rows": rows, "open_count": open_count, "strip": build_header_context(incident)}
     context["may_read_audit_log"] = may_read_audit_log(request)
-    return render(request, "incidents/promises.html", {**context, "may_lead": may_lead(request.person, incident)})
+    return render(request, "incidents/follow_ups.html", {**context, "may_lead": may_lead(request.person, incident)})
 
 
 @require_POST

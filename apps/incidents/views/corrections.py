@@ -98,4 +98,4 @@ def _render_invalid_form(request: Request, incident: Incident, form: Form, actio
         "action_label": action_label,
         "strip": build_header_context(incident),
     }
-    return render(request, "incidents/asked_again.html", context, status=422)
+    return render(request, "incidents/action_form.html", context, status=422)

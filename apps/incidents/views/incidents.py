@@ -49,7 +49,7 @@ def home(request: Request) -> HttpResponse:
     """Show the overview to internal viewers, and a list of status pages to everyone else."""
     if not can_see_internal(request.person):
         incidents = Incident.objects.visible_to(request.person).select_related("service")
-        return render(request, "incidents/home_outside.html", {"incidents": incidents[:20]})
+        return render(request, "incidents/stakeholder_home.html", {"incidents": incidents[:20]})
     cursor = stream.get_latest_seq(request.organisation.pk)
     context = home_page.build_context(request.organisation.pk, request.person, get_internal_visibility(request.person))
     context |= {"cursor": cursor, "setup_hint": home_page.get_setup_hint(request.person)}
@@ -124,7 +124,7 @@ def component_choices(request: Request) -> HttpResponse:
     """Render the component checkboxes for the service selected on the declaration form."""
     may_declare(request.person).raise_if_denied()
     form = DeclareForm(person=request.person, environment_id=request.GET.get("environment"))
-    return render(request, "incidents/_parts_to_mark.html", {"field": form["parts"]})
+    return render(request, "incidents/_component_choices.html", {"field": form["parts"]})
 
 
 @require_GET
@@ -180,7 +180,7 @@ def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
     current_situation = build_situation(get_internal_incident(request, pk))
     return render(
         request,
-        "incidents/_picture_again.html",
+        "incidents/_chart_partials.html",
         {"situation": current_situation, "incident": current_situation.incident},
     )
 

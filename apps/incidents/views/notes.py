@@ -41,7 +41,7 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
             show_dst_notes(request, form)
             return redirect(incident)
     context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
-    return render(request, "incidents/note_again.html", context, status=422)
+    return render(request, "incidents/note_not_saved.html", context, status=422)
 
 
 @require_http_methods(["GET", "POST"])

@@ -51,7 +51,9 @@ def advice_fragment(request: Request, incident: UUID) -> HttpResponse:
 def severity_suggestion(request: Request) -> HttpResponse:
     """The decision matrix's suggested severity for an incident being declared, shown next to the field."""
     may_declare(request.person).raise_if_denied()
-    return render(request, "rollbacks/_judged.html", get_declaration_context(request.organisation.pk, request.GET))
+    return render(
+        request, "rollbacks/_suggested_severity.html", get_declaration_context(request.organisation.pk, request.GET)
+    )
 
 
 @require_POST

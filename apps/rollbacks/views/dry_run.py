@@ -38,7 +38,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         "dry_run": simulation,
         **build_editor_header_context(playbook, "try", request.person),
     }
-    return render(request, "rollbacks/trial.html", context)
+    return render(request, "rollbacks/dry_run.html", context)
 
 
 def _parse_uuid(text: str) -> UUID | None:

@@ -83,7 +83,7 @@ def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
             "status_text": "The plan changed while you were reviewing it.",
         }
         context["ballot"] = {**context["ballot"], **stale_ballot}
-    return render(request, "rollbacks/_ballot_again.html", context)
+    return render(request, "rollbacks/_ballot_partials.html", context)
 
 
 @require_GET
@@ -94,7 +94,7 @@ def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
     if request.GET.get("were") == str(int(count_live_workers() > 0)):
         return HttpResponse(status=204)
     return render(
-        request, "rollbacks/_workers_again.html", build_viewer_context(request, get_rollback_or_404(request, pk))
+        request, "rollbacks/_workers_partials.html", build_viewer_context(request, get_rollback_or_404(request, pk))
     )
 
 
@@ -108,7 +108,7 @@ def actions_fragment(request: Request, pk: UUID) -> HttpResponse:
         if awaiting_approval
         else build_actions_context(request.person, run)
     )
-    return render(request, "rollbacks/_deeds_again.html", context)
+    return render(request, "rollbacks/_actions_partials.html", context)
 
 
 @require_GET
@@ -120,7 +120,7 @@ def health_fragment(request: Request, pk: UUID) -> HttpResponse:
     run = get_rollback_or_404(request, pk)
     if request.GET.get("state") != run.state:
         return HttpResponse(status=204)
-    return render(request, "rollbacks/_seen_again.html", run_page.build_shared_context(run))
+    return render(request, "rollbacks/_probe_partials.html", run_page.build_shared_context(run))
 
 
 @require_GET
