@@ -38,8 +38,8 @@ class RevisionForm(forms.Form):
     based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
-    def __init__(self, data: Any, *, wording: PostmortemRevision, numbers: list[int]) -> None:
-        super().__init__(data, initial={**get_content(wording), "based_on": wording.number})
+    def __init__(self, data: Any, *, revision: PostmortemRevision, numbers: list[int]) -> None:
+        super().__init__(data, initial={**get_content(revision), "based_on": revision.number})
         for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(

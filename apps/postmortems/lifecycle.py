@@ -72,7 +72,7 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     changed_fields = [name for name in edits if edits[name] != latest_content[name]]
     if not changed_fields:
         return latest
-    wording = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **edits})
+    revision = _create_revision(postmortem, latest.number + 1, by, {**latest_content, **edits})
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer, postmortem.reviewed_at, postmortem.published_at = None, None, None
@@ -83,10 +83,10 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
         postmortem,
         by=by,
         incident=postmortem.incident_id,
-        number=wording.number,
+        number=revision.number,
         what=changed_titles,
     )
-    return wording
+    return revision
 
 
 @transaction.atomic

@@ -49,7 +49,7 @@ def home(request: Request) -> HttpResponse:
     """Show the overview to internal viewers, and a list of status pages to everyone else."""
     if not can_see_internal(request.person):
         incidents = Incident.objects.visible_to(request.person).select_related("service")
-        return render(request, "incidents/home_outside.html", {"incidents": incidents[:20]})
+        return render(request, "incidents/stakeholder_home.html", {"incidents": incidents[:20]})
     cursor = stream.get_latest_seq(request.organisation.pk)
     context = home_page.build_context(request.organisation.pk, request.person, get_internal_visibility(request.person))
     context |= {"cursor": cursor, "setup_hint": home_page.get_setup_hint(request.person)}
@@ -105,6 +105,7 @@ def new_incident(request: Request) -> HttpResponse:
     if form.is_valid():
         fields = form.cleaned_data
         environment = fields.pop("environment")
+        fields["components"] = fields.pop("parts")
         try:
             incident = lifecycle.declare_once(
                 request.organisation, by=request.person, service=environment.service, environment=environment, **fields
@@ -123,7 +124,7 @@ def component_choices(request: Request) -> HttpResponse:
     """Render the component checkboxes for the service selected on the declaration form."""
     may_declare(request.person).raise_if_denied()
     form = DeclareForm(person=request.person, environment_id=request.GET.get("environment"))
-    return render(request, "incidents/_parts_to_mark.html", {"field": form["parts"]})
+    return render(request, "incidents/_component_choices.html", {"field": form["parts"]})
 
 
 @require_GET
@@ -179,7 +180,7 @@ def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
     current_situation = build_situation(get_internal_incident(request, pk))
     return render(
         request,
-        "incidents/_picture_again.html",
+        "incidents/_chart_partials.html",
         {"situation": current_situation, "incident": current_situation.incident},
     )
 
@@ -215,7 +216,8 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     form = AffectedForm(request.POST, incident=incident)
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
-    affected.mark_affected(incident, by=request.person, **form.cleaned_data)
+    fields = dict(form.cleaned_data)
+    affected.mark_affected(incident, by=request.person, components=fields.pop("parts"), **fields)
     return _redirect_with_success(request, pk, "Affected components and clients saved.")
 
 
