@@ -58,6 +58,8 @@ class Compose:
     def _localise_arg(self, arg: str) -> str:
         if arg == "python":
             return sys.executable
+        if arg == "0.0.0.0":  # there is no container network here, so listen on loopback only
+            return "127.0.0.1"
         return arg.replace("8000", str(self.port)).replace("/tmp/", f"{self.folder}/")
 
     def run(self, name: str, command: list[str]) -> "subprocess.CompletedProcess[str]":
