@@ -1,4 +1,4 @@
-"""Django settings, read once from the environment. docs/operate.md lists what an installation can configure."""
+"""Django settings, read once from the environment. See docs/reference/settings.md for the variables."""
 
 import gc
 import warnings

@@ -89,7 +89,10 @@ def _get_function_names(name: str) -> set[str]:
 
 
 def test_index_links_to_every_document() -> None:
+    """The home page links to every page, except the decision records, which the architecture overview lists."""
     linked = set(LINK_RE.findall(read_document("index.md")))
+    architecture_links = LINK_RE.findall(read_document("architecture/index.md"))
+    linked |= {f"architecture/{link}" for link in architecture_links if link.startswith("decisions/")}
     existing = {path.relative_to(ROOT / "docs").as_posix() for path in DOCUMENTS if "docs" in path.parts} - {"index.md"}
     assert existing <= linked
 
@@ -158,10 +161,12 @@ def test_referenced_commands_exist(path: Path) -> None:
 def test_every_provider_and_action_is_documented() -> None:
     documented = {
         find_code_spans(cells[0])[0]: cells[1]
-        for cells in parse_table_rows(get_section(read_document("add-a-provider.md"), "The ones there are"))
+        for cells in parse_table_rows(get_section(read_document("how-to/connect-a-provider.md"), "Providers"))
     }
     folders = {slug: path.removesuffix(".provider").replace(".", "/") for slug, path in BUILT_IN_PROVIDERS.items()}
-    assert documented == {slug: f"[{folders[slug]}](../{folders[slug]}/README.md)" for slug in documented}
+    assert documented == {
+        slug: f"[{get_provider(slug).name}](../../{folder}/README.md)" for slug, folder in folders.items()
+    }
     undocumented = [
         f"{folder}/README.md: {action.name}"
         for slug, folder in folders.items()

@@ -110,10 +110,9 @@ def test_empty_setting_falls_back_to_default(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def read_documented_settings() -> set[str]:
-    """Return every configurable variable listed in docs/operate.md."""
-    settings_section = (
-        read_document("operate.md").partition("### What you set")[2].partition("### What Docker Compose reads")[0]
-    )
+    """Return every configurable variable listed in docs/reference/settings.md."""
+    page = read_document("reference/settings.md")
+    settings_section = page.partition("## Environment variables")[2].partition("### Docker Compose variables")[0]
     return {name for cells in parse_table_rows(settings_section) for name in find_code_spans(cells[0])}
 
 

@@ -138,7 +138,7 @@ def test_databases_drop_root_under_private_folder_and_can_be_backed_up(
             assert Path(f"/proc/{wait_for_pid(data_paths, 'postgres')}").stat().st_uid != 0
             assert Path(f"/proc/{wait_for_pid(data_paths, 'valkey')}").stat().st_uid != 0
             assert data_paths.databases.is_symlink()
-        subprocess.run(["cp", "-aL", data_paths.root, data_dir], check=True)  # as in docs/operate.md
+        subprocess.run(["cp", "-aL", data_paths.root, data_dir], check=True)  # the documented command
     finally:
         servers.delete_socket_dir(data_paths)
         data_paths.delete_contents()

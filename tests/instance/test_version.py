@@ -30,7 +30,9 @@ def get_container(name: str) -> dict[str, Any]:
     return spec
 
 
-@pytest.mark.parametrize("path", ["Dockerfile", "docker-compose.yml", "docs/operate.md"])
+@pytest.mark.parametrize(
+    "path", ["Dockerfile", "docker-compose.yml", "docs/how-to/docker-compose.md", "docs/how-to/monitoring.md"]
+)
 def test_image_tags_match_version(path: str) -> None:
     tags = re.findall(r"rollback-portal:(\d[\w.-]*)", (ROOT / path).read_text())
     assert set(tags) == {VERSION}

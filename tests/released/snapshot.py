@@ -117,8 +117,8 @@ def _walk_urls(resolver: Any, prefix: str = "/", namespace: str = "") -> Iterato
 
 
 def describe_settings() -> list[str]:
-    """Return the environment variables that docs/operate.md documents."""
-    page = (ROOT / "docs" / "operate.md").read_text()
+    """Return the environment variables that docs/reference/settings.md documents."""
+    page = (ROOT / "docs" / "reference" / "settings.md").read_text()
     section = page.split("\n## Environment variables\n")[1].split("\n## ")[0]
     first_cells = [row.split("|")[1] for row in section.splitlines() if row.startswith("| `")]
     return sorted({name for cell in first_cells for name in re.findall(r"`([A-Z][A-Z0-9_]+)`", cell)})

@@ -1,4 +1,4 @@
-"""Deploying the portal to a cluster: Kubernetes accepts the manifests in docs/operate.md and creates pods."""
+"""Deploying the portal to a cluster: Kubernetes accepts the documented manifests and creates pods."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ ENV_FILES = {
 @pytest.fixture
 def kustomize_dir(tmp_path: Path) -> Path:
     """An operator's kustomize directory, as documented."""
-    (kustomization,) = re.findall(r"```yaml\n(# kustomization\.yaml\n.+?)```", read_document("operate.md"), re.DOTALL)
+    page = read_document("how-to/kubernetes.md")
+    (kustomization,) = re.findall(r"```yaml\n(# kustomization\.yaml\n.+?)```", page, re.DOTALL)
     base_path = os.path.relpath(ROOT / "pipelines" / "kubernetes", tmp_path)
     (tmp_path / "kustomization.yaml").write_text(
         kustomization.replace("rollback-portal/pipelines/kubernetes", base_path)
