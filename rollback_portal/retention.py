@@ -64,7 +64,7 @@ def delete_expired() -> int:
 def get_retention_days() -> Mapping[str, int]:
     """Return the retention period of each rule, with RETENTION_DAYS applied. Raises ImproperlyConfigured."""
     overrides: dict[str, int] = {}
-    for entry in settings.KEEP_DAYS:
+    for entry in settings.RETENTION_DAYS:
         name, _, days = entry.partition("=")
         name = DEPRECATED_RULE_NAMES.get(name.strip(), name)
         if name.strip() not in RETENTION_RULES or not days.strip().isdecimal():

@@ -26,7 +26,7 @@ ALLOWED_HOSTS = [*env.get_list("ALLOWED_HOSTS", "127.0.0.1,[::1]"), "localhost"]
 CSRF_TRUSTED_ORIGINS = [BASE_URL]
 OUTBOUND_ALLOW = env.get_list("OUTBOUND_ALLOW")
 METRICS_TOKEN = env.get_str("METRICS_TOKEN")
-KEEP_DAYS = env.get_list("RETENTION_DAYS")  # see retention.py
+RETENTION_DAYS = env.get_list("RETENTION_DAYS")  # see retention.py
 ADVISORIES_URL = env.get_str("ADVISORIES_URL", "https://api.osv.dev").rstrip("/")  # used by `doctor --audit`
 
 # The audit log's anchors and their signing key are stored outside the database.

@@ -91,7 +91,7 @@ def test_probe_with_skewed_clock_deletes_nothing(scenario: Scenario) -> None:
 def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -> None:
     deliver_webhook(scenario)
     probe_environment(scenario.environment)
-    settings.KEEP_DAYS = ["delivered-bytes=9999999999", "probe-rounds = 30"]
+    settings.RETENTION_DAYS = ["delivered-bytes=9999999999", "probe-rounds = 30"]
     for days, rounds in ((29, 1), (31, 0)):
         with frozen_at(timezone.now() + timedelta(days=days)):
             delete_expired()
@@ -103,6 +103,6 @@ def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -
     [("webhooks=3", "Valid names: sessions, rate-limit-counters"), ("deliveries=1", "the minimum is 7")],
 )
 def test_invalid_retention_setting_is_rejected(settings: Any, setting: str, expected_error: str) -> None:
-    settings.KEEP_DAYS = [setting]
+    settings.RETENTION_DAYS = [setting]
     with pytest.raises(ImproperlyConfigured, match=expected_error):
         get_retention_days()

@@ -9,12 +9,13 @@ from __future__ import annotations
 import os
 from functools import cache
 
+from django.conf import settings
 from django.utils.crypto import salted_hmac
 
 from apps.rollbacks.models import Worker
 
 SHARED_SETTINGS = (
-    *("BASE_URL", "EMAIL_URL", "OUTBOUND_ALLOW", "HTTPS_PROXY", "SQL_SCRIPTS", "KEEP_DAYS", "ANCHOR_KEYS"),
+    *("BASE_URL", "EMAIL_URL", "OUTBOUND_ALLOW", "HTTPS_PROXY", "SQL_SCRIPTS", "ANCHOR_KEYS"),
     *("ENGINE_LEASE_SECONDS", "ENGINE_HEARTBEAT_SECONDS", "ENGINE_CALL_SECONDS"),
 )
 
@@ -22,7 +23,9 @@ SHARED_SETTINGS = (
 @cache
 def get_fingerprints() -> dict[str, str]:
     """Return a fingerprint of each setting's value, since some values are secret."""
-    return {name: salted_hmac(name, os.environ.get(name, "").strip()).hexdigest()[:12] for name in SHARED_SETTINGS}
+    values = {name: os.environ.get(name, "").strip() for name in SHARED_SETTINGS}
+    values["RETENTION_DAYS"] = ",".join(settings.RETENTION_DAYS)  # the variable also has a deprecated name
+    return {name: salted_hmac(name, value).hexdigest()[:12] for name, value in values.items()}
 
 
 def find_mismatches(workers: list[Worker]) -> dict[str, list[str]]:

@@ -30,7 +30,7 @@ class Command(BaseCommand):
 
     help = (
         "Lift the freezes with exactly this scope. Requires a second user's approval: name the approver with "
-        "--second, or omit it to open an approval request."
+        "--approver, or omit it to open an approval request."
     )
     requires_system_checks = []  # they load every URL pattern, which is slow
 
