@@ -295,7 +295,7 @@ def _require_no_lint_errors(revision: Revision) -> LintReport:
         raise InvalidInputError(
             f"{lint_report.errors[0].message} {lint_report.errors[0].advice} Nothing was published.",
             code="findings",
-            findings=[vars(finding) for finding in lint_report.errors],
+            findings=[finding.as_json() for finding in lint_report.errors],
         )
     return lint_report
 

@@ -90,5 +90,5 @@ def _build_missing_error(findings: list[Finding]) -> JustificationsMissingError:
         ),
         code="reasons_missing",
         field="reasons",
-        findings=[vars(finding) for finding in findings],
+        findings=[finding.as_json() for finding in findings],
     )

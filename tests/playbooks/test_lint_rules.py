@@ -217,24 +217,24 @@ def test_valid_playbook_has_no_findings(text: str) -> None:
         (
             "approvals: {all_of: [chief]}",
             "unknown_role",
-            "There is no role “chief” here, so nobody could approve in it.",
+            "Unknown role “chief” in approvals.",
         ),
-        ("approvals: {all_of: [founder]}", "nobody_holds", "Nobody is left who could approve as “founder”."),
-        ("approvals: {any_of: [cto, technical-lead, founder], needed: 3}", "nobody_holds", "Nobody is left who could"),
-        ("approvals: {all_of: [incident-commander]}", "only_the_requester", "The incident lead usually proposes"),
+        ("approvals: {all_of: [founder]}", "nobody_holds", "Not enough eligible approvers have the role “founder”."),
+        ("approvals: {any_of: [cto, technical-lead, founder], needed: 3}", "nobody_holds", "Not enough eligible"),
+        ("approvals: {all_of: [incident-commander]}", "only_the_requester", "If the incident commander is the"),
         (
             "approvals: {any_of: [cto], ladder: [{minutes: 5, roles: [founder]}]}",
             "nobody_holds",
-            "Nobody is called after",
+            "No user has the role “founder” used in the escalation level at 5 min.",
         ),
-        ("reviewers: [incident-commander, on-call-engineer]", "same_reviewer", "The 2 reviewers are fewer people"),
-        ("reviewers: [founder]", "nobody_holds", "Nobody can review this as “founder”."),
-        ("checklists: [{title: A, items: [{text: Do, role: chief}]}]", "unknown_role", "There is no role “chief” here"),
-        ("if_it_fails: disaster", "leads_nowhere", "The playbook “disaster” is not here."),
+        ("reviewers: [incident-commander, on-call-engineer]", "same_reviewer", "The 2 reviewer roles cannot be filled"),
+        ("reviewers: [founder]", "nobody_holds", "No user has the reviewer role “founder”."),
+        ("checklists: [{title: A, items: [{text: Do, role: chief}]}]", "unknown_role", "Unknown role “chief”"),
+        ("if_it_fails: disaster", "leads_nowhere", "Playbook “disaster” was not found."),
         (
             "links: [{title: A, playbook: half-done}]",
             "leads_nowhere",
-            "The playbook “half-done” is not offered: nothing of it is in use.",
+            "Playbook “half-done” is not published.",
         ),
         ("review_every_days: 90", "stale", "Review was due 10 days ago."),
     ],
@@ -257,8 +257,8 @@ def test_approver_role_without_restore_permission_is_reported() -> None:
         ]
 
     restore_steps = f"steps:\n{RESTORE_STEP}"
-    message = "“technical-lead” must approve this, but may not approve a restore in production, so it could never start"
-    assert get_permission_errors("technical-lead", restore_steps) == [f"{message} there."]
+    message = "Required approver “technical-lead” lacks permission to approve a restore in production, so this playbook"
+    assert get_permission_errors("technical-lead", restore_steps) == [f"{message} cannot run in production."]
     assert (get_permission_errors("cto", restore_steps), get_permission_errors("technical-lead")) == ([], [])
 
 

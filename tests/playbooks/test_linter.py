@@ -113,9 +113,7 @@ def test_timing_and_approval_problems_are_reported(fields, code):
 def test_unknown_role_is_reported():
     catalogue = replace(CATALOGUE, people_roles=frozenset({"founder"}))
     findings = lint(parse(MINIMAL_PLAYBOOK), catalogue)
-    assert "There is no role “client-success-lead” here, so nobody could approve in it." in {
-        finding.message for finding in findings
-    }
+    assert "Unknown role “client-success-lead” in approvals." in {finding.message for finding in findings}
 
 
 def test_errors_sort_first_and_format_as_sentences():

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
 from apps.playbooks import lifecycle
+from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.file_format.writer import to_document
+from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import Revision
 from apps.playbooks.publication import Justifications, JustificationsMissingError
 from tests.playbooks.conftest import api_client_for, browser_for
@@ -35,6 +40,38 @@ def create_draft(organisation: Organisation, by: Person, content: str = SHOP_PLA
 def get_reasons(revision: Revision) -> list[tuple[str, str, str]]:
     revision.refresh_from_db()
     return [(entry["code"], entry["reason"], entry["by"]) for entry in revision.reasons]
+
+
+def get_keys(content: str, code: str, catalogue: Catalogue | None = None) -> set[str]:
+    findings = lint(parse(content), catalogue or get_installed_catalogue())
+    return {finding.key for finding in findings if finding.code == code}
+
+
+def test_key_does_not_depend_on_wording() -> None:
+    definition = parse(SHOP_PLAYBOOK)
+    finding, *_ = lint(definition, get_installed_catalogue())
+    reworded = replace(finding, message="Reworded.", advice="Also reworded.")
+    assert reworded.with_location(definition.source_map, to_document(definition)).key == finding.key
+    assert "subject" not in finding.as_json()
+
+
+def test_key_survives_reordering_but_not_editing_the_step() -> None:
+    content = SHOP_PLAYBOOK + "  - {name: Optional, check: {path: /a}, on_failure: continue}\n"
+    moved = content.replace("steps:\n", "steps:\n  - {name: First, check: {path: /b}}\n")
+    [key] = get_keys(content, "check_ignored")
+    assert get_keys(moved, "check_ignored") == {key}
+    assert key not in get_keys(content.replace("/a", "/c"), "check_ignored")
+
+
+def test_key_covers_values_outside_its_path() -> None:
+    [key] = get_keys(f"{SHOP_PLAYBOOK}target_minutes: 30\nrto_minutes: 20\n", "target_after_rto")
+    [other_key] = get_keys(f"{SHOP_PLAYBOOK}target_minutes: 30\nrto_minutes: 10\n", "target_after_rto")
+    assert key != other_key
+
+
+def test_warnings_with_same_code_and_path_have_different_keys() -> None:
+    catalogue = replace(get_installed_catalogue(), people_roles=frozenset({"cto"}))
+    assert len(get_keys(f"{SHOP_PLAYBOOK}reviewers: [one, two]\n", "unknown_role", catalogue)) == 2
 
 
 def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None:
@@ -83,7 +120,7 @@ def test_page_requires_reasons_preserves_input_and_displays_them(mavericks: Orga
     rejection = client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First."})
     assert rejection.status_code == 422
     html = rejection.content.decode()
-    assert "Justification required: Nobody has to approve before this starts. (1 more)" in html
+    assert "Justification required: This playbook starts without approval. (1 more)" in html
     assert ">\nFirst.</textarea>" in html
     client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First.", "reason": "It only looks."})
     html = client.get(f"{REVISIONS_URL}/1/").content.decode()

@@ -116,7 +116,7 @@ def create_findings(request: Request) -> Any:
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
     _, definition = lifecycle.parse_content(_read_body_as_yaml(request))
     lint_report = build_report(definition, library.build_catalogue(request.organisation.pk))
-    return {"findings": [vars(finding) for finding in lint_report.findings], "publishable": not lint_report.errors}
+    return {"findings": [finding.as_json() for finding in lint_report.findings], "publishable": not lint_report.errors}
 
 
 @router.get("/playbooks/{slug}", summary="Get a playbook")
@@ -235,7 +235,7 @@ def serialize_revision(revision: Revision) -> dict[str, Any]:
         "content": revision.content,
         "content_hash": revision.content_hash,
         "definition": _serialize_definition(revision),
-        "findings": [vars(finding) for finding in lint_revision(revision).findings],
+        "findings": [finding.as_json() for finding in lint_revision(revision).findings],
         "reasons": revision.reasons,
         "edits": revision.edits,
         "comment": revision.comment,

@@ -40,15 +40,15 @@ def iter_checklist_items(definition: Definition) -> Iterator[tuple[str, Checklis
 
 
 def _iter_role_references(definition: Definition) -> Iterator[tuple[str, str, str]]:
-    """Yield `(path, role, purpose)` for every role that the playbook names."""
+    """Yield `(path, role, field)` for every role that the playbook names."""
     for path, rule in iter_approval_rules(definition):
-        yield from ((path, role, "approve") for role in rule.roles)
-        yield from ((path, role, "be told afterwards") for role in rule.told_after)
-        yield from ((path, role, "be called") for level in rule.ladder for role in level.roles)
-    yield from (("reviewers", role, "review it") for role in definition.reviewers)
-    yield from ((path, item.role, "do it") for path, item in iter_checklist_items(definition) if item.role)
+        yield from ((path, role, "approvals") for role in rule.roles)
+        yield from ((path, role, "notify_afterwards") for role in rule.told_after)
+        yield from ((path, role, "escalation_policy") for level in rule.ladder for role in level.roles)
+    yield from (("reviewers", role, "reviewers") for role in definition.reviewers)
+    yield from ((path, item.role, "items") for path, item in iter_checklist_items(definition) if item.role)
     yield from (
-        (f"contacts[{index}]", contact.role, "be called")
+        (f"contacts[{index}]", contact.role, "contacts")
         for index, contact in enumerate(definition.contacts)
         if contact.role
     )
@@ -57,7 +57,7 @@ def _iter_role_references(definition: Definition) -> Iterator[tuple[str, str, st
 def check_approval_required(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the playbook needs no approval, or a severity skips approval without notifying anyone."""
     if definition.approvals.needs_no_approval:
-        message = "Nobody has to approve before this starts."
+        message = "This playbook starts without approval."
         yield warning("nobody_agrees", "approvals", message, "Add roles under approvals, unless this is intentional.")
         return
     unapproved_severities = [
@@ -66,25 +66,24 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
         if rule.needs_no_approval and not rule.told_after
     ]
     if unapproved_severities:
-        message = f"Nobody has to approve before this starts at {', '.join(unapproved_severities)}, and nobody is told."
+        message = f"At {', '.join(unapproved_severities)}, this playbook starts without approval or notification."
         yield warning(
             "nobody_agrees",
             f"approvals.by_severity.{unapproved_severities[0]}",
             message,
             "Add the roles to notify under notify_afterwards.",
+            subject=[*unapproved_severities],
         )
 
 
 def check_roles_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn about unknown roles; a typo would leave no one to ask."""
     reported: set[str] = set()
-    for path, role, purpose in _iter_role_references(definition):
+    for path, role, field in _iter_role_references(definition):
         if catalogue.people_roles and role not in catalogue.people_roles | reported:
             reported.add(role)
-            message = (
-                f"There is no role “{role}” here, so nobody could {purpose}{' in it' if purpose == 'approve' else ''}."
-            )
-            yield warning("unknown_role", path, message, "Correct the role slug or create the role.")
+            message = f"Unknown role “{role}” in {field}."
+            yield warning("unknown_role", path, message, "Correct the role slug or create the role.", subject=[role])
 
 
 def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -100,10 +99,16 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         candidates = [_get_role_holders(holders, slot) for slot in slot_roles]
         if unfilled_slots := find_unfillable_slots(candidates):
             role_list = join_names([f"“{role}”" for role in slot_roles[unfilled_slots[0]]], "or")
-            message = f"Nobody is left who could approve as {role_list}."
-            finding = warning("nobody_holds", path, message, "Assign the role to an active user.")
+            message = f"Not enough eligible approvers have the role {role_list}."
+            finding = warning(
+                "nobody_holds",
+                path,
+                message,
+                "Assign the role to an active user.",
+                subject=["approvers", slot_roles[unfilled_slots[0]]],
+            )
         elif _depends_on_proposer(holders, candidates):
-            message = "The incident lead usually proposes this, and then nobody is left who could approve."
+            message = "If the incident commander is the requester, there are not enough eligible approvers."
             finding = warning(
                 "only_the_requester",
                 path,
@@ -136,11 +141,15 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
             ):
                 role_list = join_names([f"“{role}”" for role in roles], "or")
                 message = (
-                    f"{role_list} must approve this, but may not {PERMISSION_LABELS[required_permission]}, "
-                    "so it could never start there."
+                    f"Required approver {role_list} lacks permission to {PERMISSION_LABELS[required_permission]}, "
+                    "so this playbook cannot run in production."
                 )
                 yield warning(
-                    "may_not_approve", path, message, "Use a role that has this permission, or grant it to this role."
+                    "may_not_approve",
+                    path,
+                    message,
+                    "Use a role that has this permission, or grant it to this role.",
+                    subject=[roles, required_permission],
                 )
                 break
 
@@ -164,16 +173,18 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
     if holders is None:
         return
     for path, rule in iter_approval_rules(definition):
-        escalations = [(level.roles, f"is called after {level.minutes} min") for level in rule.ladder]
-        for roles, purpose in [*escalations, *([(rule.told_after, "is told afterwards")] if rule.told_after else [])]:
+        recipients: list[tuple[Sequence[str], int | None]] = [(level.roles, level.minutes) for level in rule.ladder]
+        for roles, minutes in [*recipients, (rule.told_after, None)]:
             known_roles = [role for role in roles if role in holders]
             if known_roles and not _get_role_holders(holders, known_roles):
                 role_list = join_names([f"“{role}”" for role in known_roles], "or")
+                field = "notify_afterwards" if minutes is None else f"the escalation level at {minutes} min"
                 yield warning(
                     "nobody_holds",
                     path,
-                    f"Nobody {purpose}: {role_list} is held by nobody.",
+                    f"No user has the role {role_list} used in {field}.",
                     "Assign the role to a user.",
+                    subject=["recipients", known_roles, minutes],
                 )
 
 
@@ -185,13 +196,19 @@ def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> It
         return
     vacant_roles = [role for role in roles if not holders[role]]
     if vacant_roles:
-        role_list = join_names([f"“{role}”" for role in vacant_roles], "and")
+        role_list = join_names([f"“{role}”" for role in vacant_roles], "or")
         yield warning(
-            "nobody_holds", "reviewers", f"Nobody can review this as {role_list}.", "Assign the role to a user."
+            "nobody_holds",
+            "reviewers",
+            f"No user has the reviewer role {role_list}.",
+            "Assign the role to a user.",
+            subject=[*vacant_roles],
         )
     elif find_unfillable_slots([_get_role_holders(holders, [role]) for role in roles]):
-        message = f"The {len(roles)} reviewers are fewer people than roles."
-        yield warning("same_reviewer", "reviewers", message, "Use a role that is held by a different user.")
+        message = f"The {len(roles)} reviewer roles cannot be filled by {len(roles)} different users."
+        yield warning(
+            "same_reviewer", "reviewers", message, "Use a role that is held by a different user.", subject=[*roles]
+        )
 
 
 def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -199,16 +216,20 @@ def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue)
     for path, rule in iter_approval_rules(definition):
         if rule.due_minutes is not None and rule.due_minutes >= rule.expires_minutes:
             due, expiry = rule.due_minutes, rule.expires_minutes
-            message = f"Votes are due after {due} min, but the request expires after {expiry} min."
+            message = f"Approvals are due after {due} min, but the request expires after {expiry} min."
             yield warning("due_after_expiry", path, message, "Set expires_minutes higher than due_minutes.")
         elif rule.ladder and rule.ladder[-1].minutes >= rule.expires_minutes:
             last_level = rule.ladder[-1]
             message = (
-                f"After {last_level.minutes} min others are called, "
-                f"but the request expires after {rule.expires_minutes}."
+                f"The last escalation level starts after {last_level.minutes} min, "
+                f"but the request expires after {rule.expires_minutes} min."
             )
             yield warning(
-                "due_after_expiry", f"{path}.ladder", message, "Increase expires_minutes, or escalate earlier."
+                "due_after_expiry",
+                f"{path}.ladder",
+                message,
+                "Increase expires_minutes, or escalate earlier.",
+                subject=[rule.expires_minutes],
             )
 
 

@@ -47,22 +47,17 @@ def check_destructive_steps_approved(definition: Definition, catalogue: Catalogu
     unapproved_severities = get_unapproved_severities(definition)
     for index, step in enumerate(definition.steps):
         if unapproved_severities and step.approvals is None and is_destructive(step, catalogue):
-            severity_prefix = (
-                "" if len(unapproved_severities) == len(SEVERITIES) else f"At {', '.join(unapproved_severities)} "
-            )
-            message = (
-                f"{severity_prefix}{'N' if not severity_prefix else 'n'}obody has to approve, "
-                f"but step {index + 1} cannot be undone."
-            )
+            scope = "" if len(unapproved_severities) == len(SEVERITIES) else f" at {', '.join(unapproved_severities)}"
+            message = f"Step {index + 1} is irreversible but requires no approval{scope}."
             advice = "Add approvals to this step, or require approval for that severity."
-            yield warning("destroys_unasked", f"steps[{index}]", message, advice)
+            yield warning("destroys_unasked", f"steps[{index}]", message, advice, subject=[*unapproved_severities])
 
 
 def check_backup_before_overwrite(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if no backup precedes an irreversible step. Restores with an `airlock` preview handle this themselves."""
     for index, step in enumerate(definition.steps):
         if _needs_backup(step, catalogue):
-            message = f"Nothing is saved before step {index + 1}, which cannot be undone."
+            message = f"Step {index + 1} is irreversible, and no backup is taken before it."
             yield warning("no_safety_copy", f"steps[{index}]", message, "Add a backup step before this step.")
         if _is_backup_step(step):
             return
@@ -101,7 +96,7 @@ def check_rollback_verified(definition: Definition, catalogue: Catalogue) -> Ite
             or any(provider_action.action.serves_traffic for provider_action in catalogue.get_actions(step.use))
         )
         if (moves_traffic or is_data_restore(step, catalogue)) and last_verification <= index:
-            message = f"Nothing checks the service after step {index + 1}."
+            message = f"No check verifies the service after step {index + 1}."
             yield warning("not_verified", f"steps[{index}]", message, "Add a check after this step.")
 
 
@@ -121,7 +116,7 @@ def check_no_force_push(definition: Definition, catalogue: Catalogue) -> Iterato
         )
         manual_match = isinstance(step, HumanStep) and FORCE_PUSH_RE.search(step.instructions)
         if is_automated or manual_match:
-            message = f"Step {index + 1} rewrites the branch by force and drops its newer commits."
+            message = f"Step {index + 1} force-pushes the branch, which discards its newer commits."
             advice = "Use code.revert_pull_request to undo the change without losing later commits."
             yield warning("forced_push", f"steps[{index}]", message, advice)
 
@@ -134,7 +129,7 @@ def check_no_promote_in_rollback(definition: Definition, catalogue: Catalogue) -
         is_automated = isinstance(step, ActionStep) and step.use == "hosting.promote"
         manual_match = isinstance(step, HumanStep) and PROMOTE_RE.search(f"{step.name} {step.instructions}")
         if is_automated or manual_match:
-            message = f"Step {index + 1} promotes a deployment where a rollback is meant."
+            message = f"Step {index + 1} promotes a deployment instead of rolling back."
             advice = (
                 "Use hosting.rollback instead. It restores the previous build unchanged and blocks releases "
                 "until you roll forward."

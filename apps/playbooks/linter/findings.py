@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -14,7 +14,6 @@ from apps.playbooks.yaml_text.nodes import SourceMap
 ERROR, WARNING = "error", "warning"
 STEP_PATH_RE = re.compile(r"steps\[(\d+)\]")
 PATH_SEGMENT_RE = re.compile(r"[^.\[\]]+")
-STEP_NUMBER_RE = re.compile(r"\bstep \d+", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -23,6 +22,10 @@ class Finding:
 
     `path` locates it in the playbook, such as `steps[2].with.prefix`. `line`, `column` and `step` are 1-based. `key` is
     a fingerprint of the problem and the affected content that survives reordering; justifications are stored under it.
+
+    The key covers `code`, the content at `path` and `subject`, but not the wording. `subject` lists the JSON values
+    that distinguish findings with the same code and path, and those outside `path` that the finding depends on. It must
+    not contain step positions or display text.
     """
 
     level: str
@@ -34,17 +37,21 @@ class Finding:
     line: int | None = None
     column: int | None = None
     key: str = ""
+    subject: tuple[object, ...] = ()
 
     def __str__(self) -> str:
         location = f"line {self.line}: " if self.line is not None else ""
         return f"{self.level}: {location}{self.message} {self.advice}".rstrip()
 
+    def as_json(self) -> dict[str, Any]:
+        """Return the finding as it appears in API responses."""
+        return {name: value for name, value in vars(self).items() if name != "subject"}
+
     def with_location(self, source_map: SourceMap, document: Mapping[str, Any]) -> Finding:
         """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
         line, column = source_map.locate(self.path)
         step_match = STEP_PATH_RE.match(self.path)
-        # The message is part of the key, so rewording a warning invalidates its stored justifications.
-        fingerprint = [self.code, STEP_NUMBER_RE.sub("step", self.message), resolve_path(document, self.path)]
+        fingerprint = [self.code, self.subject, resolve_path(document, self.path)]
         key = hashlib.sha256(json.dumps(fingerprint, sort_keys=True).encode()).hexdigest()[:16]
         return replace(self, step=int(step_match[1]) + 1 if step_match else None, line=line, column=column, key=key)
 
@@ -66,6 +73,6 @@ def error(code: str, path: str, message: str, advice: str = "") -> Finding:
     return Finding(ERROR, code, message, advice, path)
 
 
-def warning(code: str, path: str, message: str, advice: str = "") -> Finding:
+def warning(code: str, path: str, message: str, advice: str = "", *, subject: Sequence[object] = ()) -> Finding:
     """Return a finding that needs a justification before publication."""
-    return Finding(WARNING, code, message, advice, path)
+    return Finding(WARNING, code, message, advice, path, subject=tuple(subject))

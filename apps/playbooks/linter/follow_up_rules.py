@@ -35,7 +35,7 @@ def check_verification_after_restore(definition: Definition, catalogue: Catalogu
     for path, text in _iter_verification_texts(definition, restore_index):
         match = RECENT_DATA_RE.search(text)
         if match and not RESTORE_POINT_RE.search(text):
-            message = f"After the restore of step {restore_index + 1}, “{match[0]}” may rightly be missing."
+            message = f"“{match[0]}” may not exist after the restore in step {restore_index + 1}."
             advice = "Check for data written before the restore point, and state that in the text."
             yield warning("looks_past_the_restore", path, message, advice)
 
@@ -58,17 +58,16 @@ def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> 
     playbooks = catalogue.context.playbooks
     for path, slug in _iter_playbook_references(definition):
         if slug == definition.slug:
-            message = "When this playbook has failed, it sends people to itself."
-            yield warning("leads_nowhere", path, message, "Choose a different fallback playbook.")
+            message = "fallback_playbook refers to this playbook itself."
+            yield warning("leads_nowhere", path, message, "Choose a different fallback playbook.", subject=["self"])
         elif playbooks is not None and playbooks.get(slug) is None:
-            message = (
-                f"The playbook “{slug}” is "
-                f"{'not offered: nothing of it is in use' if slug in playbooks else 'not here'}."
-            )
+            message = f"Playbook “{slug}” {'is not published' if slug in playbooks else 'was not found'}."
             advice = (
                 "Publish that playbook first." if slug in playbooks else "Correct the slug or create that playbook."
             )
-            yield warning("leads_nowhere", path, message, advice)
+            yield warning(
+                "leads_nowhere", path, message, advice, subject=["unpublished" if slug in playbooks else "missing"]
+            )
 
 
 def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -76,7 +75,7 @@ def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> 
     step_names = {step.name for step in definition.steps if isinstance(step, CheckStep | ActionStep)}
     for path, item in iter_checklist_items(definition):
         if item.proven_by and item.proven_by not in step_names:
-            message = f"“{item.text}” is said to be proven by “{item.proven_by}”, and no step of the run is called so."
+            message = f"verified_by of “{item.text}” refers to unknown step “{item.proven_by}”."
             yield warning("leads_nowhere", path, message, "Use the exact name of an action or check step.")
 
 
@@ -84,7 +83,7 @@ def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterat
     """Warn if a `records` entry is too long for the checklist item that it becomes."""
     for index, text in enumerate(definition.records):
         if len(text) > MAX_ITEM_LENGTH:
-            message = f"This has {len(text)} characters; people will read the first {MAX_ITEM_LENGTH} of them."
+            message = f"This entry has {len(text)} characters and will be truncated to {MAX_ITEM_LENGTH}."
             yield warning("cut_short", f"records[{index}]", message, "Shorten the entry to one sentence.")
 
 
@@ -103,4 +102,4 @@ def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str
 def check_review_and_drill_due(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a published playbook is overdue for the review or drill that it declares."""
     for field, sentence in catalogue.context.stale:
-        yield warning("stale", field, sentence, "Review the playbook, then confirm or update it.")
+        yield warning("stale", field, sentence, "Review the playbook, then confirm or update it.", subject=[field])

@@ -79,15 +79,19 @@ def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterat
         advice = f"Set update_cadence_minutes and use {CADENCE_PLACEHOLDER} in the text."
         if CADENCE_PLACEHOLDER in text and cadence is None:
             level = ERROR if path.startswith("steps") else WARNING  # planning needs this value
-            message = "This says when the next update comes, but the playbook has no update_cadence_minutes."
+            message = "This message uses the update interval, but update_cadence_minutes is not set."
             yield Finding(level, "promise_without_timer", message, advice, path)
         elif minutes is not None and cadence is None:
-            message = f"This promises an update within {minutes} min, and nothing reminds anybody of it."
+            message = f"This message commits to an update within {minutes} min, but no reminder is set."
             yield warning("promise_without_timer", path, message, advice)
         elif minutes is not None and minutes != cadence:
-            message = f"This promises an update within {minutes} min, but people are reminded every {cadence} min."
+            message = f"This message commits to an update within {minutes} min, but the interval is {cadence} min."
             yield warning(
-                "promise_without_timer", path, message, f"Use {CADENCE_PLACEHOLDER} instead of a fixed number."
+                "promise_without_timer",
+                path,
+                message,
+                f"Use {CADENCE_PLACEHOLDER} instead of a fixed number.",
+                subject=[cadence],
             )
 
 
@@ -97,29 +101,35 @@ def check_commitments_have_follow_up(definition: Definition, catalogue: Catalogu
         return
     for path, text in iter_message_texts(definition):
         if match := FOLLOW_UP_COMMITMENT_RE.search(text):
-            message = f"“{match[0].strip()}” is nobody's task afterwards."
+            message = f"No checklist item covers the commitment “{match[0].strip()}”."
             yield warning("promise_without_task", path, message, "Add a checklist item for this follow-up.")
 
 
 def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a message claims that no data was lost although the playbook can lose data."""
-    loss_reason = _get_data_loss_reason(definition, catalogue)
+    loss_reason, loss_source = _get_data_loss_reason(definition, catalogue)
     for path, text in iter_message_texts(definition):
         if loss_reason and (match := NO_DATA_LOSS_RE.search(text)):
-            message = f"“{match[0]}” may be untrue: {loss_reason}."
-            yield warning("denies_loss", path, message, "State which data may be missing and from what time.")
+            message = f"“{match[0]}” may be inaccurate: {loss_reason}."
+            yield warning(
+                "denies_loss",
+                path,
+                message,
+                "State which data may be missing and from what time.",
+                subject=[loss_source],
+            )
 
 
-def _get_data_loss_reason(definition: Definition, catalogue: Catalogue) -> str:
-    """Return a clause that explains why the run may lose data, or "" if it cannot."""
+def _get_data_loss_reason(definition: Definition, catalogue: Catalogue) -> tuple[str, str]:
+    """Return a clause that explains why the run may lose data, and a stable code for it. Both are "" if it cannot."""
     if definition.recovery and definition.recovery.data_loss is not DataLoss.NEVER:
-        return "the playbook itself says that data may be lost"
+        return "recovery.data_loss allows data loss", "recovery"
     for position, step in enumerate(definition.steps, start=1):
         if is_data_restore(step, catalogue):
-            return f"step {position} replaces what people wrote"
+            return f"step {position} overwrites user data", "restore"
         if step.losses and getattr(step, "role", "") not in NO_USER_DATA_ROLES:
-            return f"step {position} names a loss"
-    return "the playbook names a loss" if definition.losses else ""
+            return f"step {position} declares data loss", "step"
+    return ("the playbook declares data loss", "playbook") if definition.losses else ("", "")
 
 
 def check_resolution_after_verification(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -133,7 +143,7 @@ def check_resolution_after_verification(definition: Definition, catalogue: Catal
             and check_indexes[-1] > index
             and not CONDITIONAL_PREFIX_RE.search(text[: match.start()])
         ):
-            message = f"Step {index + 1} says “{match[0]}” before step {check_indexes[-1] + 1} has proven it."
+            message = f"Step {index + 1} announces “{match[0]}” before the check in step {check_indexes[-1] + 1}."
             yield warning("over_too_early", path, message, "Move this step after the last check.")
 
 
@@ -203,7 +213,7 @@ def check_unfilled_blanks(definition: Definition, catalogue: Catalogue) -> Itera
             yield error("unresolved_placeholder", path, message, "Replace it with the actual value.")
         elif blanks := dict.fromkeys(blank_match[0] for blank_match in BLANK_RE.finditer(text)):
             blank_list = ", ".join(f"“{blank}”" for blank in blanks)
-            message = f"{blank_list} {'looks' if len(blanks) == 1 else 'look'} like something to fill in."
+            message = f"{blank_list} {'looks like a blank' if len(blanks) == 1 else 'look like blanks'} to fill in."
             advice = "Enter the actual value, or use a placeholder such as {incident.title}."
             yield warning("looks_unresolved", path, message, advice)
 
@@ -212,5 +222,5 @@ def check_double_braces(definition: Definition, catalogue: Catalogue) -> Iterato
     """Warn about `{{name}}`, a habit from other template languages: placeholders here use single braces."""
     for path, text in iter_readable_texts(definition):
         if match := DOUBLE_BRACES_RE.search(text):
-            message = f"“{match[0]}” will be read as it stands, with one pair of braces."
+            message = f"“{match[0]}” is not a placeholder and will appear as literal text in single braces."
             yield warning("double_braces", path, message, "Use single braces for a placeholder.")

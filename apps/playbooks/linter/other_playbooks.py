@@ -26,9 +26,9 @@ from apps.playbooks.matrix.matrix import rules_overlap
 from rollback_portal.sdk.contract import Risk
 
 FOLLOW_UP_TASK_PATTERNS = {
-    "the incident review": re.compile(r"\b(?:post-?\s?mortem|incident review|retrospective)\b", re.IGNORECASE),
-    "the incident summary": re.compile(r"\b(?:post-)?incident (?:summary|report)\b", re.IGNORECASE),
-    "the root cause": re.compile(r"\broot[- ]cause analysis\b|\bfind the root cause\b|\bRCA\b", re.IGNORECASE),
+    "post-mortem": re.compile(r"\b(?:post-?\s?mortem|incident review|retrospective)\b", re.IGNORECASE),
+    "incident summary": re.compile(r"\b(?:post-)?incident (?:summary|report)\b", re.IGNORECASE),
+    "root cause analysis": re.compile(r"\broot[- ]cause analysis\b|\bfind the root cause\b|\bRCA\b", re.IGNORECASE),
 }
 PREPARATION_VERB_RE = re.compile(r"(?:schedule|plan|invite|prepare|read|link|follow)\b", re.IGNORECASE)
 
@@ -45,19 +45,26 @@ def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterato
 
 def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a peer playbook with the same reach uses a different threshold or window for a signal."""
-    peer_triggers: dict[str, list[tuple[Trigger, str]]] = {}
+    peer_triggers: dict[str, list[tuple[Trigger, Definition]]] = {}
     for peer in iter_peer_playbooks(definition, catalogue):
         if definition.triggers and _get_reach(peer) is _get_reach(definition):
             for peer_trigger in peer.triggers:
-                peer_triggers.setdefault(_normalise_signal(peer_trigger), []).append((peer_trigger, peer.name))
+                peer_triggers.setdefault(_normalise_signal(peer_trigger), []).append((peer_trigger, peer))
     for index, trigger in enumerate(definition.triggers):
         candidates = peer_triggers.get(_normalise_signal(trigger), [])
-        for conflicting, name in (candidate for candidate in candidates if _thresholds_conflict(trigger, candidate[0])):
+        for conflicting, peer in (candidate for candidate in candidates if _thresholds_conflict(trigger, candidate[0])):
             message = (
-                f"Here it counts {_format_threshold(trigger)}; for “{name}” it counts {_format_threshold(conflicting)}."
+                f"The threshold is {_format_threshold(trigger)} here, "
+                f"but {_format_threshold(conflicting)} in “{peer.name}”."
             )
             advice = "Use the same threshold, or set “level” to mark one as a warning."
-            yield warning("limits_disagree", f"triggers[{index}]", message, advice)
+            yield warning(
+                "limits_disagree",
+                f"triggers[{index}]",
+                message,
+                advice,
+                subject=[peer.slug, _get_threshold(conflicting)],
+            )
             break
 
 
@@ -70,7 +77,13 @@ def _thresholds_conflict(trigger: Trigger, other: Trigger) -> bool:
     comparable = trigger.signal != "" and trigger.level == other.level
     both_absolute = trigger.above is not None and other.above is not None
     both_relative = trigger.above_usual_percent is not None and other.above_usual_percent is not None
-    return comparable and (both_absolute or both_relative) and _format_threshold(trigger) != _format_threshold(other)
+    return comparable and (both_absolute or both_relative) and _get_threshold(trigger) != _get_threshold(other)
+
+
+def _get_threshold(trigger: Trigger) -> tuple[float | None, ...]:
+    """Return the trigger's absolute threshold, relative threshold and windows."""
+    relative = trigger.above_usual_percent if trigger.above is None else None
+    return trigger.above, relative, trigger.for_minutes or None, trigger.within_minutes or None
 
 
 def _normalise_signal(trigger: Trigger) -> str:
@@ -80,7 +93,7 @@ def _normalise_signal(trigger: Trigger) -> str:
 def _format_threshold(trigger: Trigger) -> str:
     """Format a trigger's threshold and window: "above 5 for 10 min"."""
     threshold = (
-        f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent} % above usual"
+        f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent}% above baseline"
     )
     duration = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
     return threshold + duration + (f" within {trigger.within_minutes} min" if trigger.within_minutes else "")
@@ -100,16 +113,18 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
                 else None
             )
             if shared_case or (same_actions and _get_approver_key(own_rule) != _get_approver_key(peer_rule)):
-                context = f"When it is “{shared_case.issue}”" if shared_case else "For the same steps"
+                context = f"For “{shared_case.issue}”" if shared_case else "For the same steps"
                 message = (
                     f"{context} at {severity}, {_format_approvers(own_rule)} here, "
-                    f"and {_format_approvers(peer_rule)} for “{peer.name}”."
+                    f"but {_format_approvers(peer_rule)} in “{peer.name}”."
                 )
                 advice = "Require the same approvers in both playbooks, or retire one."
                 path = (
                     f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
                 )
-                yield warning("approvals_disagree", path, message, advice)
+                approvers = [(rule.all_of, rule.any_of, rule.needed) for rule in (own_rule, peer_rule)]
+                subject = [peer.slug, severity, shared_case.issue if shared_case else None, approvers]
+                yield warning("approvals_disagree", path, message, advice, subject=subject)
                 break
 
 
@@ -154,7 +169,7 @@ def _get_approver_key(rule: Approvals) -> tuple[frozenset[str], frozenset[str], 
 
 def _format_approvers(rule: Approvals) -> str:
     if rule.needs_no_approval:
-        return "nobody has to approve"
+        return "no approval is required"
     quorum = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
     return f"{quorum}{(' and ' if rule.all_of else ' or ').join(rule.roles)} must approve"
 
@@ -165,34 +180,34 @@ def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> It
     for peer in iter_peer_playbooks(definition, catalogue):
         peer_cadence = peer.update_cadence_minutes
         if cadence and peer_cadence and cadence != peer_cadence:
-            message = f"Updates come every {cadence} min here, and every {peer_cadence} min for “{peer.name}”."
+            message = f"The update interval is {cadence} min here, but {peer_cadence} min in “{peer.name}”."
             yield warning(
                 "cadences_disagree",
                 "update_cadence_minutes",
                 message,
                 "Use the same update interval in both playbooks.",
+                subject=[peer.slug, peer_cadence],
             )
             return
 
 
 def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if the same follow-up task has different deadlines in this playbook or in its peers."""
-    deadlines: dict[str, tuple[str, str]] = {}
+    first_by_task: dict[str, tuple[ChecklistItem, Definition]] = {}
     for peer in iter_peer_playbooks(definition, catalogue):
         for _, item in iter_checklist_items(peer):
-            if (deadline := _format_deadline(item)) and (task := _identify_task(item.text)):
-                deadlines.setdefault(task, (deadline, f"for “{peer.name}”"))
+            if _format_deadline(item) and (task := _identify_task(item.text)):
+                first_by_task.setdefault(task, (item, peer))
     for path, item in iter_checklist_items(definition):
         task, deadline = _identify_task(item.text), _format_deadline(item)
         if task and deadline:
-            known_deadline, source = deadlines.setdefault(task, (deadline, "above"))
-            if known_deadline != deadline:
-                message = (
-                    f"{task[:1].upper()}{task[1:]} is due within {deadline} here, and within {known_deadline} {source}."
-                )
-                yield warning(
-                    "deadlines_disagree", path, message, "Use the same deadline, or clarify how the tasks differ."
-                )
+            other_item, playbook = first_by_task.setdefault(task, (item, definition))
+            if (other_deadline := _format_deadline(other_item)) != deadline:
+                source = "an earlier item" if playbook is definition else f"“{playbook.name}”"
+                message = f"The {task} is due within {deadline} here, but within {other_deadline} in {source}."
+                advice = "Use the same deadline, or clarify how the tasks differ."
+                subject = [playbook.slug, other_item.due_business_days, other_item.due_minutes]
+                yield warning("deadlines_disagree", path, message, advice, subject=subject)
 
 
 @lru_cache(maxsize=4096)  # runs for every playbook's items on each keystroke in the editor

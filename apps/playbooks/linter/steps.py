@@ -91,7 +91,7 @@ def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Itera
         ]
         destructive = any(action.risk is Risk.DESTRUCTIVE for action in undeclared)
         if destructive and not step.losses and not definition.losses:
-            message = f"Step {position} cannot be undone and does not say what is lost."
+            message = f"Step {position} is irreversible but declares no data loss."
             yield warning(
                 "loss_not_named",
                 f"steps[{position - 1}]",
@@ -104,7 +104,7 @@ def check_messages_non_blocking(definition: Definition, catalogue: Catalogue) ->
     """Warn if a failed message step would stop the run; a chat outage must not block a rollback."""
     for position, step in enumerate_actions(definition):
         if step.is_message and step.on_failure is not OnFailure.CONTINUE:
-            message = f"Step {position} only tells people, but its failure would stop the rollback."
+            message = f"Step {position} only sends a message, but the rollback stops if it fails."
             yield warning("message_stops_run", f"steps[{position - 1}]", message, "Set on_failure: continue.")
 
 
@@ -113,7 +113,7 @@ def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> It
     covered_steps = {item.proven_by for _, item in iter_checklist_items(definition)}
     for position, step in enumerate_steps(definition):
         if isinstance(step, CheckStep) and step.on_failure is OnFailure.CONTINUE and step.name not in covered_steps:
-            message = f"Step {position} is a check that may fail unnoticed."
+            message = f"Step {position} is a check whose failure is ignored."
             yield warning(
                 "check_ignored", f"steps[{position - 1}]", message, "Set on_failure: halt, or remove the check."
             )
@@ -128,7 +128,7 @@ def check_compensation_possible(definition: Definition, catalogue: Catalogue) ->
             and provider_actions
             and not any(provider_action.action.inverse for provider_action in provider_actions)
         ):
-            message = f"Step {position} says compensate, but nothing can put {step.use} back."
+            message = f"Step {position} has on_failure: compensate, but {step.use} cannot be undone."
             yield warning(
                 "no_inverse",
                 f"steps[{position - 1}]",
@@ -182,12 +182,12 @@ def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> It
         if step.turns_on and not _find_off_steps(definition, step.turns_on, index):
             turned_off_earlier = any(other.turns_off == step.turns_on for other in definition.steps[:index])
             message = (
-                f"“{step.turns_on}” is turned off before step {index + 1} turns it on, and then stays on."
+                f"“{step.turns_on}” is disabled before step {index + 1} enables it, so it stays enabled."
                 if turned_off_earlier
-                else f"Step {index + 1} turns “{step.turns_on}” on, and no step turns it off."
+                else f"Step {index + 1} enables “{step.turns_on}”, but no step disables it."
             )
             advice = f"Add a later step with disables: {step.turns_on}."
-            yield warning("stays_on", f"steps[{index}].turns_on", message, advice)
+            yield warning("stays_on", f"steps[{index}].turns_on", message, advice, subject=[turned_off_earlier])
 
 
 def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -195,7 +195,7 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
     names = {step.turns_on for step in definition.steps}
     for index, step in enumerate(definition.steps):
         if step.turns_off and step.turns_off not in names:
-            message = f"Step {index + 1} turns “{step.turns_off}” off, but no step turns it on."
+            message = f"Step {index + 1} disables “{step.turns_off}”, but no step enables it."
             yield warning(
                 "never_on", f"steps[{index}].turns_off", message, "Add a matching enables to an earlier step."
             )
@@ -209,10 +209,16 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
             off_index, off_step = off_steps[0]
             extra_condition = next(condition for condition in off_step.only_if if condition not in step.only_if)
             message = (
-                f"“{step.turns_on}” may stay on: "
-                f"step {off_index + 1} turns it off only if {extra_condition.describe()}."
+                f"“{step.turns_on}” may stay enabled: "
+                f"step {off_index + 1} disables it only if {extra_condition.describe()}."
             )
-            yield warning("may_stay_on", f"steps[{off_index}].only_if", message, "Use the same only_if on both steps.")
+            yield warning(
+                "may_stay_on",
+                f"steps[{off_index}].only_if",
+                message,
+                "Use the same only_if on both steps.",
+                subject=[step.turns_on, off_step.only_if.index(extra_condition)],
+            )
 
 
 def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -223,7 +229,7 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
             REOPENING_ACTIONS.get(step.use, "") if isinstance(step, ActionStep) and not step.turns_on else ""
         )
         if reopening_action and last_index_by_use.get(reopening_action, -1) < index:
-            message = f"Step {index + 1} shuts visitors out, and no later step lets them in again."
+            message = f"Step {index + 1} takes the site offline, but no later step brings it back online."
             yield warning("stays_on", f"steps[{index}]", message, f"Add a step with use: {reopening_action}.")
 
 

@@ -30,14 +30,20 @@ def check_target_feasible(definition: Definition, catalogue: Catalogue) -> Itera
             f"Typical duration is {approval_time + run_time:.0f} min: {approval_time} for approval, "
             f"{run_time:.0f} for the run."
         )
-        yield warning("target_infeasible", "target_minutes", message, advice)
+        yield warning("target_infeasible", "target_minutes", message, advice, subject=["target"])
     elif worst_case > target * 0.9:
-        qualifier = "Over" if worst_case > target else "Close to"
+        qualifier = "exceeds" if worst_case > target else "is close to"
         advice = (
             f"Worst-case duration is {worst_case:.0f} min: {approval_time} for approval, "
             f"{worst_case - approval_time:.0f} for the run."
         )
-        yield warning("target_tight", "target_minutes", f"{qualifier} the {target} min target.", advice)
+        yield warning(
+            "target_tight",
+            "target_minutes",
+            f"The worst-case duration {qualifier} the {target} min target.",
+            advice,
+            subject=[worst_case > target],
+        )
 
 
 def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -45,13 +51,17 @@ def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Ite
     target, rto = definition.target_minutes, definition.rto_minutes
     typical_time = estimate_approval_minutes(definition) + estimate_run_minutes(definition, catalogue)
     if target is not None and rto is not None and target > rto:
-        message = f"The target of {target} min is longer than the {rto} min in which the service must recover."
-        yield warning("target_after_rto", "target_minutes", message)
+        message = f"The {target} min target exceeds the {rto} min RTO."
+        yield warning("target_after_rto", "target_minutes", message, subject=[rto])
     elif target is None and rto is not None and typical_time > rto:
-        message = (
-            f"The service must recover within {rto} min, but all waits together usually take {typical_time:.0f} min."
+        message = f"The typical duration of {typical_time:.0f} min exceeds the {rto} min RTO."
+        yield warning(
+            "target_infeasible",
+            "rto_minutes",
+            message,
+            "Require fewer approvals or use faster steps.",
+            subject=["rto", round(typical_time)],
         )
-        yield warning("target_infeasible", "rto_minutes", message, "Require fewer approvals or use faster steps.")
 
 
 def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -65,11 +75,11 @@ def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iter
             and trigger.level is not TriggerLevel.WARNING
         ):
             message = (
-                f"It is to be noticed within {detection_target} min, "
-                f"but this signal has to last {sustained_minutes} min first."
+                f"The time-to-detect target is {detection_target} min, "
+                f"but this trigger fires only after {sustained_minutes} min."
             )
             advice = "Reduce for_minutes or increase detect_minutes."
-            yield warning("noticed_too_late", f"triggers[{index}]", message, advice)
+            yield warning("noticed_too_late", f"triggers[{index}]", message, advice, subject=[detection_target])
 
 
 def check_decision_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -78,10 +88,14 @@ def check_decision_target(definition: Definition, catalogue: Catalogue) -> Itera
     approval_minutes = estimate_approval_minutes(definition)
     if decision_target is not None and approval_minutes > decision_target:
         message = (
-            f"It is to be decided within {decision_target} min, but votes are due only after {approval_minutes} min."
+            f"The time-to-decide target is {decision_target} min, but approvals are due after {approval_minutes} min."
         )
         yield warning(
-            "decided_too_late", "targets.decide_minutes", message, "Set due_minutes to at most decide_minutes."
+            "decided_too_late",
+            "targets.decide_minutes",
+            message,
+            "Set due_minutes to at most decide_minutes.",
+            subject=[approval_minutes],
         )
 
 
@@ -90,8 +104,8 @@ def check_recovery_target(definition: Definition, catalogue: Catalogue) -> Itera
     recovery_target = definition.targets.recover_minutes if definition.targets else None
     run_time = estimate_run_minutes(definition, catalogue) - get_hold_minutes(definition)
     if recovery_target is not None and run_time > recovery_target:
-        message = f"It has to recover within {recovery_target} min, but the steps usually take {run_time:.0f} min."
-        yield warning("target_infeasible", "targets.recover_minutes", message)
+        message = f"The recovery target is {recovery_target} min, but the steps typically take {run_time:.0f} min."
+        yield warning("target_infeasible", "targets.recover_minutes", message, subject=["recovery", round(run_time)])
 
 
 def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -104,14 +118,13 @@ def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator
     ]
     monitoring_time = max(get_hold_minutes(definition), stages[0].until_minutes if stages else 0, *manual_minutes, 0)
     if close_target is not None and monitoring_time and run_time + monitoring_time > close_target:
-        message = (
-            f"It is to be closed within {close_target} min, but the watch afterwards alone takes {monitoring_time} min."
-        )
+        message = f"The time-to-close target is {close_target} min, but monitoring alone takes {monitoring_time} min."
         yield warning(
             "closed_too_early",
             "targets.close_minutes",
             message,
             "Increase close_minutes to cover the monitoring period.",
+            subject=[monitoring_time],
         )
 
 
@@ -126,10 +139,16 @@ def check_stages_contiguous(definition: Definition, catalogue: Catalogue) -> Ite
     stages = sorted(enumerate(definition.verification), key=lambda pair: pair[1].from_minutes)
     for (_, previous), (index, stage) in pairwise(stages):
         if stage.from_minutes != previous.until_minutes:
-            relation = "before" if stage.from_minutes < previous.until_minutes else "some time after"
-            message = f"“{stage.title}” begins {relation} “{previous.title}” ends."
+            relation = "overlaps" if stage.from_minutes < previous.until_minutes else "leaves a gap after"
+            message = f"“{stage.title}” {relation} “{previous.title}”."
             advice = f"Set from_minutes: {previous.until_minutes}."
-            yield warning("stages_do_not_meet", f"verification[{index}]", message, advice)
+            yield warning(
+                "stages_do_not_meet",
+                f"verification[{index}]",
+                message,
+                advice,
+                subject=[previous.title, previous.until_minutes],
+            )
 
 
 def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -146,11 +165,17 @@ def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> I
             required_minutes = ceil(shortest_window) + METRIC_LAG_MINUTES
             if stage.until_minutes < required_minutes:
                 message = (
-                    f"“{check_step.name}” can be told only {required_minutes} min after the run, "
-                    f"and “{stage.title}” ends before."
+                    f"“{check_step.name}” needs {required_minutes} min of data after the run, "
+                    f"but “{stage.title}” ends earlier."
                 )
                 advice = f"Set until_minutes: {required_minutes}, or reduce window_minutes."
-                yield warning("measured_too_late", f"verification[{index}].checks[{check_index}]", message, advice)
+                yield warning(
+                    "measured_too_late",
+                    f"verification[{index}].checks[{check_index}]",
+                    message,
+                    advice,
+                    subject=[stage.title, required_minutes],
+                )
 
 
 def estimate_approval_minutes(definition: Definition) -> int:

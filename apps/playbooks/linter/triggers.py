@@ -47,7 +47,7 @@ def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iter
             or trigger.signal in {*BUILTIN_SIGNALS, *CHECK_BY_SIGNAL}
         ):
             continue
-        message = f"Nothing measures “{trigger.signal.replace('_', ' ')}”, so it starts nothing."
+        message = f"No data source measures “{trigger.signal.replace('_', ' ')}”, so this trigger never fires."
         advice = "Set a data source with “use” and “with”, or use a text-only trigger."
         yield warning("unmeasured_signal", f"triggers[{index}].signal", message, advice)
 
@@ -84,33 +84,40 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
             threshold = getattr(trigger, field_name)
             if trigger.level and threshold is not None:
                 thresholds.setdefault((trigger.signal, field_name), {})[trigger.level] = (index, threshold)
-    for levels in thresholds.values():
+    for (_, field_name), levels in thresholds.items():
         if len(levels) == 2 and levels["warning"][1] >= levels["critical"][1]:
             index, threshold = levels["warning"]
-            message = (
-                f"The warning at {threshold:g} comes no earlier than the critical level at {levels['critical'][1]:g}."
-            )
+            _, critical = levels["critical"]
+            message = f"The warning threshold ({threshold:g}) is not below the critical threshold ({critical:g})."
             yield warning(
                 "warns_too_late",
                 f"triggers[{index}]",
                 message,
                 "Set the warning threshold below the critical threshold.",
+                subject=[field_name, critical],
             )
 
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if two decision rules, here or in another playbook, give the same case different severities."""
     peers = [peer for slug, peer in (catalogue.context.playbooks or {}).items() if peer and slug != definition.slug]
-    peer_rules = [(rule, f" of “{other.name}”") for other in peers for rule in other.decisions]
+    peer_rules = [(rule, peer) for peer in peers for rule in peer.decisions]
     for index, rule in enumerate(definition.decisions):
-        candidates = [*((earlier_rule, "") for earlier_rule in definition.decisions[:index]), *peer_rules]
+        candidates = [*((earlier_rule, definition) for earlier_rule in definition.decisions[:index]), *peer_rules]
         if conflict := next((candidate for candidate in candidates if rules_conflict(rule, candidate[0])), None):
-            other, source = conflict
-            message = f"“{rule.issue}” is {rule.severity} here, and “{other.issue}”{source} is {other.severity}."
+            other, playbook = conflict
+            source = "" if playbook is definition else f" in “{playbook.name}”"
+            message = f"“{rule.issue}” is {rule.severity} here, but “{other.issue}”{source} is {other.severity}."
             advice = (
                 f"{_explain_conflict(rule, other)} Distinguish the rules by symptom or percentage of affected users."
             )
-            yield warning("decisions_disagree", f"decisions[{index}]", message, advice)
+            yield warning(
+                "decisions_disagree",
+                f"decisions[{index}]",
+                message,
+                advice,
+                subject=[playbook.slug, other.issue, other.severity],
+            )
 
 
 def _explain_conflict(first_rule: DecisionRule, second_rule: DecisionRule) -> str:
@@ -127,11 +134,13 @@ def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> 
         if trigger.signal != later_trigger.signal or not trigger.signal or trigger.level != later_trigger.level:
             continue
         if _always_fires_first(trigger, later_trigger) or _always_fires_first(later_trigger, trigger):
-            message = (
-                f"Two limits for “{trigger.signal.replace('_', ' ')}” disagree: one always speaks before the other."
-            )
+            message = f"Two thresholds for “{trigger.signal.replace('_', ' ')}” overlap: one always fires first."
             yield warning(
-                "limits_disagree", f"triggers[{index}]", message, "Remove one trigger, or use different levels."
+                "limits_disagree",
+                f"triggers[{index}]",
+                message,
+                "Remove one trigger, or use different levels.",
+                subject=[trigger.above, trigger.for_minutes],
             )
 
 
