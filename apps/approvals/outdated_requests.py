@@ -71,8 +71,8 @@ def void_outdated_requests(
 
 
 def get_effective_terms(stored_decision: Mapping[str, Any]) -> dict[str, Any]:
-    """Strip the explanatory fields from a stored decision, so that a redundant matching rule is not a change."""
-    return {key: value for key, value in stored_decision.items() if key not in {"because", "decided_by"}}
+    """Strip the display and explanatory fields, so that a renamed or redundant matching rule is not a change."""
+    return {key: value for key, value in stored_decision.items() if key not in {"name", "because", "decided_by"}}
 
 
 def _get_open_rule_requests(organisation: Organisation) -> QuerySet[ApprovalRequest]:

@@ -21,12 +21,13 @@ from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
+from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.checks.models import ProbeRound
 from apps.communications.status_page import public_page
 from apps.demo import connections, practice_environment, team_profiles
 from apps.demo.profile_data import TEAM_PROFILES
-from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, SUBSTITUTES, TEAM_RULES
+from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, ServiceComponent
@@ -164,7 +165,11 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: M
 
 def _create_approval_rules(organisation: Organisation) -> None:
     """Create the team's approval rules, then the defaults. Names are unique, so the team's rules take precedence."""
-    create_missing_rules(organisation, TEAM_RULES[organisation.slug])
+    existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
+    rules = [
+        rule for rule in TEAM_RULES[organisation.slug] if FORMER_RULE_NAMES.get(rule["name"]) not in existing_names
+    ]
+    create_missing_rules(organisation, rules)
     create_missing_rules(organisation)
 
 

@@ -1,7 +1,7 @@
 """Approval rules of the demo teams, based on their written procedures.
 
 Approval requirements that are specific to one playbook are defined in that playbook.
-Rules are looked up by name when an existing demo is updated, so renaming one would create a duplicate.
+Rules are looked up by name when an existing demo is updated, so add a renamed rule to FORMER_RULE_NAMES.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ CTO_FALLBACK_ROLES = ("founder", "human-owner")  # without a CTO, the first matc
 MOTION_MAVERICKS_RULES: Rules = (
     {**RESTORE_RULE, "all_of": ["founder"]},
     {
-        "name": "The Incident Commander authorises",
+        "name": "Incident commander approval",
         "because": "Every rollback requires authorisation. If the commander is the requester, their backup approver "
         "decides.",
         "kinds": ["rollback.start"],
@@ -26,7 +26,7 @@ MOTION_MAVERICKS_RULES: Rules = (
         "due_minutes": 5,
     },
     {
-        "name": "Releases of the portal",
+        "name": "Portal releases",
         "because": "Rolling back a release affects the business and its clients.",
         "kinds": ["rollback.start"],
         "procedures": ["portal-release-rollback"],
@@ -45,7 +45,7 @@ PARTPULSE_RULES: Rules = (
     {**RESTORE_RULE, "all_of": ["human-owner"]},
     {**PERSONAL_DATA_RULE, "all_of": ["human-owner"]},
     {  # one approval per attempt
-        "name": "Before the next try",
+        "name": "Retry approval",
         "because": "The original defect is still open, so each attempt requires a new approval.",
         "kinds": ["deployment.redeploy", "rollback.retry"],
         "any_of": ["human-owner", "engineering-lead"],
@@ -55,7 +55,7 @@ PARTPULSE_RULES: Rules = (
 DERRIMUT_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # notified afterwards
-        "name": "P0 starts at once",
+        "name": "P0 starts immediately",
         "because": "For a P0, delay costs more than a rollback.",
         "kinds": ["rollback.start"],
         "severities": ["P0"],
@@ -63,7 +63,7 @@ DERRIMUT_RULES: Rules = (
         "told_within_minutes": 15,
     },
     {
-        "name": "P1 with the Engineering Lead",
+        "name": "P1 requires the Engineering Lead",
         "because": "The Engineering Lead must be consulted first.",
         "kinds": ["rollback.start"],
         "severities": ["P1"],
@@ -74,7 +74,7 @@ DERRIMUT_RULES: Rules = (
 PULSE_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # escalation only; the playbook defines who approves the start
-        "name": "Pulse escalates",
+        "name": "Production escalation policy",
         "because": "Notify the on-call engineer first, then follow the escalation policy.",
         "kinds": ["rollback.start"],
         "environment_kinds": ["production"],
@@ -94,6 +94,14 @@ TEAM_RULES: Mapping[str, Rules] = {
     "partpulse": PARTPULSE_RULES,
     "derrimut": DERRIMUT_RULES,
     "pulse": PULSE_RULES,
+}
+FORMER_RULE_NAMES: Mapping[str, str] = {
+    "Incident commander approval": "The Incident Commander authorises",
+    "Portal releases": "Releases of the portal",
+    "Retry approval": "Before the next try",
+    "P0 starts immediately": "P0 starts at once",
+    "P1 requires the Engineering Lead": "P1 with the Engineering Lead",
+    "Production escalation policy": "Pulse escalates",
 }
 SUBSTITUTES: Mapping[str, Mapping[str, str]] = {"motion-mavericks": {"incident-commander": "technical-lead"}}
 BREAK_GLASS_TEAMS = frozenset({"partpulse"})  # any member may act in an emergency; all are notified

@@ -28,7 +28,7 @@ from apps.timeline.exceptions import ApplicationError
 
 APPROVAL_KIND = "playbook.publish"
 SECOND_PERSON_ADVICE = "assign a required role to a second user."
-DEFAULT_RULE_NAME = "The reviewers of the playbook"
+DEFAULT_RULE_NAME = "Playbook reviewers"
 DUE_MINUTES = 24 * 60
 EXPIRES_MINUTES = 7 * 24 * 60
 

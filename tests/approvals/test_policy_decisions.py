@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apps.approvals.models import Rule
+from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
 from apps.approvals.rules.precedence import (
     RuleCandidate,
@@ -51,6 +52,12 @@ def get_winner(candidates: list[RuleCandidate]) -> RuleCandidate:
     decision = select_rule(candidates)
     assert decision is not None
     return decision.winner
+
+
+def test_policy_name_is_not_an_effective_term() -> None:
+    stored = {"any_of": ["cto"], "needed": 1, "name": "What changes production needs a second person"}
+    assert get_effective_terms(stored) == get_effective_terms({**stored, "name": "Renamed"})
+    assert get_effective_terms(stored) != get_effective_terms({**stored, "needed": 2})
 
 
 @given(CANDIDATES, st.randoms())
@@ -236,7 +243,7 @@ def test_destructive_production_change_always_needs_approval(team: Any, producti
         team, kind="rollback.start", environment=production, impacts=["destructive"], otherwise=NO_APPROVAL_PLAYBOOK
     )
     assert decision.explanation.startswith("Client Success Lead, CTO")
-    assert "required by “What destroys something in production always needs somebody”" in decision.explanation
+    assert "required by “Destructive production changes require approval”" in decision.explanation
 
 
 def test_production_restore_always_needs_approval(team: Any, production: Any) -> None:
@@ -246,9 +253,7 @@ def test_production_restore_always_needs_approval(team: Any, production: Any) ->
         team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=NO_APPROVAL_PLAYBOOK
     )
     assert (get_slots(decision), decision.right) == ([["cto"]], "approve_restores")
-    assert decision.explanation.startswith(
-        "CTO must approve: required by “A restore in production always needs somebody”"
-    )
+    assert decision.explanation.startswith("CTO must approve: required by “Production restores require approval”")
 
 
 def test_privacy_rule_adds_to_destructive_requirement(team: Any, production: Any) -> None:
@@ -257,7 +262,7 @@ def test_privacy_rule_adds_to_destructive_requirement(team: Any, production: Any
     (default_slot,) = get_slots(evaluate_policy(team, **situation, impacts=["destructive"]))
     decision = evaluate_policy(team, **situation, impacts=["destructive", "privacy"])
     assert get_slots(decision) == [["security-specialist"], default_slot]
-    assert decision.name == "What destroys something in production always needs somebody"
+    assert decision.name == "Destructive production changes require approval"
 
 
 def test_playbook_policy_applies_without_rules(team: Any) -> None:

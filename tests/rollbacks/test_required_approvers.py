@@ -95,7 +95,7 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
     # P1: the team's rule is stricter than the playbook.
     assert [approver_slot.roles for approver_slot in at_p1.approval_request.slots.all()] == [["engineering-lead"]]
     assert get_plan_approvals(at_p1)["because"] == (
-        "Engineering Lead must approve: required by “P1 with the Engineering Lead” at P1; this rule is "
+        "Engineering Lead must approve: required by “P1 requires the Engineering Lead” at P1; this rule is "
         "stricter than “Derrimut rollback, revision 1”."
     )
 
@@ -104,7 +104,7 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
     assert get_plan_approvals(restore_run)["because"].startswith(
         "CTO must approve: required by “Restores” at any severity"
     )
-    assert "this rule overrides “P0 starts at once”" in get_plan_approvals(restore_run)["because"]
+    assert "this rule overrides “P0 starts immediately”" in get_plan_approvals(restore_run)["because"]
     assert (
         restore_run.approval_request.required_permission
         == get_plan_approvals(restore_run)["right"]
@@ -113,7 +113,7 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
 
     # P0 without a restore starts immediately, and the approvers acknowledge it afterwards.
     assert (at_p0.state, at_p0.approval_request.slots.count()) == ("queued", 0)
-    assert get_plan_approvals(at_p0)["because"] == "No approval needed: allowed by “P0 starts at once” at P0."
+    assert get_plan_approvals(at_p0)["because"] == "No approval needed: allowed by “P0 starts immediately” at P0."
     acknowledgements = PendingAcknowledgement.objects.filter(approval_request=at_p0.approval_request).order_by(
         "person__name"
     )

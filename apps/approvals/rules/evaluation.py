@@ -28,10 +28,8 @@ from apps.approvals.rules.vocabulary import is_additive
 
 DEFAULT_EXPIRES_MINUTES = 60
 DEFAULT_DUE_MINUTES = 5
-# Policy names are stored with each request and compared on re-evaluation (see `get_effective_terms`), so rewording one
-# makes open requests look outdated.
-AUTOMATIC_ROLLBACK_POLICY_NAME = "An automatic rollback always needs an approval"
-SECOND_PERSON_POLICY_NAME = "What changes production needs a second person"
+AUTOMATIC_ROLLBACK_POLICY_NAME = "Automatic rollbacks require approval"
+SECOND_PERSON_POLICY_NAME = "Production changes require a second user"
 
 
 @dataclass(frozen=True)
@@ -262,8 +260,8 @@ def _select_with_minimums(
 
 
 MINIMUM_POLICY_NAMES = {
-    APPROVE_RESTORES: "A restore in production always needs somebody",
-    APPROVE_DESTRUCTION: "What destroys something in production always needs somebody",
+    APPROVE_RESTORES: "Production restores require approval",
+    APPROVE_DESTRUCTION: "Destructive production changes require approval",
 }
 
 

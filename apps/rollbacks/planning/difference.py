@@ -7,8 +7,9 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from apps.approvals.outdated_requests import get_effective_terms
 from apps.rollbacks.models import Plan
-from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 
 
 def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
@@ -41,7 +42,7 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
                 "fact": f"{label} {new_release.get('version', 'none')}",
                 "text": f"was {old_release.get('version', 'none')}",
             }
-    old_steps, new_steps = ({step["position"]: step for step in plan["steps"]} for plan in (old_plan, new_plan))
+    old_steps, new_steps = _index_steps(old_plan), _index_steps(new_plan)
     for position in sorted({*old_steps, *new_steps}):
         yield from _describe_step_change(position, old_steps.get(position), new_steps.get(position))
     if old_plan["losses"] != new_plan["losses"]:
@@ -49,12 +50,20 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
             "fact": "Data loss changed.",
             "text": "; ".join(new_plan["losses"]) or "No data loss is expected now.",
         }
-    if old_plan["approvals"] != new_plan["approvals"]:
+    if get_effective_terms(old_plan["approvals"]) != get_effective_terms(new_plan["approvals"]):
         yield {"fact": "Required approvers changed.", "text": ""}
 
 
+def _index_steps(plan: PlanDocument) -> dict[int, dict[str, Any]]:
+    """Return the steps by position, without the display text of their approval rules."""
+    return {
+        step["position"]: {**step, "approvals": get_effective_terms(step.get("approvals") or {})}
+        for step in plan["steps"]
+    }
+
+
 def _describe_step_change(
-    position: int, old_step: StepSpec | None, new_step: StepSpec | None
+    position: int, old_step: dict[str, Any] | None, new_step: dict[str, Any] | None
 ) -> Iterator[dict[str, str]]:
     if old_step is None and new_step is not None:
         yield {"fact": f"Step {position} added:", "text": new_step["name"]}
