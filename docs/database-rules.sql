@@ -24,33 +24,33 @@ BEGIN
   SELECT * INTO standing FROM approvals_question s WHERE s.organisation_id = q.organisation_id AND s.id = q.beforehand_id;
   moment := clock_timestamp();
   IF agreement.id IS NULL OR standing.state <> 'granted' OR standing.kind <> 'rollback.standing' THEN
-    RAISE EXCEPTION 'Nobody has agreed to this beforehand.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'No pre-approval covers this rollback.' USING ERRCODE = 'RG017';
   END IF;
   IF agreement.ended_at IS NOT NULL OR moment >= agreement.until THEN
-    RAISE EXCEPTION 'What was agreed beforehand is over.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'The pre-approval has expired or been revoked.' USING ERRCODE = 'RG017';
   END IF;
   IF run.revision_id <> agreement.revision_id OR run.environment_id <> standing.environment_id
      OR run.requester_id <> standing.requester_id OR run.kind <> 'rollback' THEN
-    RAISE EXCEPTION 'Something else was agreed beforehand.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'The plan does not match the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p
     WHERE p.organisation_id = run.organisation_id AND p.id = run.plan_id;
   IF jsonb_array_length(plan -> 'losses') > 0 OR plan @? '$.steps[*] ? (@.risk == "destructive")' THEN
-    RAISE EXCEPTION 'Something would be lost or destroyed, which nobody can agree to beforehand.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'Data loss and destructive steps cannot be pre-approved.' USING ERRCODE = 'RG017';
   END IF;
   IF (plan #> '{approvals,all_of}', plan #> '{approvals,any_of}', plan #> '{approvals,needed}', q."right")
      IS DISTINCT FROM (standing.rule -> 'all_of', standing.rule -> 'any_of', standing.rule -> 'needed', standing."right") THEN
-    RAISE EXCEPTION 'Others must agree to this than those who agreed beforehand.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'The required approvers differ from those of the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   PERFORM 1 FROM deployments_freezeswitch f
     WHERE f.organisation_id = run.organisation_id AND f.environment_id = run.environment_id AND NOT f.frozen FOR SHARE;
   IF NOT FOUND THEN
-    RAISE EXCEPTION 'Rollbacks are frozen here.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG017';
   END IF;
   IF EXISTS (SELECT 1 FROM detection_proposal p JOIN rollbacks_rollback r ON r.id = p.rollback_id
       WHERE p.organisation_id = run.organisation_id AND p.agreement_id = agreement.id AND r.id <> run.id
         AND r.approved_at > moment - make_interval(mins => agreement.every_minutes)) THEN
-    RAISE EXCEPTION 'It began by itself less than % minutes ago.', agreement.every_minutes USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'An automatic rollback started less than % minutes ago.', agreement.every_minutes USING ERRCODE = 'RG017';
   END IF;
   SELECT count(*) INTO missing FROM approvals_seat s
     WHERE s.organisation_id = standing.organisation_id AND s.question_id = standing.id AND NOT EXISTS (
@@ -63,7 +63,7 @@ BEGIN
                     WHERE r.person_id = p.id AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles))));
   IF missing > 0 OR NOT EXISTS (SELECT 1 FROM approvals_seat s
       WHERE s.organisation_id = standing.organisation_id AND s.question_id = standing.id) THEN
-    RAISE EXCEPTION 'Somebody who agreed beforehand could not agree to it any more.' USING ERRCODE = 'RG017';
+    RAISE EXCEPTION 'A user who gave the pre-approval is no longer an eligible approver.' USING ERRCODE = 'RG017';
   END IF;
   RETURN true;
 END $function$;
@@ -79,7 +79,7 @@ BEGIN
      AND NOT EXISTS (SELECT FROM rollbacks_attempt a WHERE a.rollback_id = NEW.id)
      AND NOT EXISTS (SELECT FROM rollbacks_step s
                       WHERE s.rollback_id = NEW.id AND s.kind = 'human' AND s.state = 'succeeded') THEN
-    RAISE EXCEPTION 'What was agreed on has run out, and nothing was sent.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'The approval expired before any request was sent.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $function$;
@@ -93,7 +93,7 @@ BEGIN
                         JOIN approvals_question q ON q.organisation_id = c.organisation_id AND q.id = c.question_id
                        WHERE c.organisation_id = NEW.organisation_id AND c.deed = 'break_glass.allow'
                          AND q.state = 'granted' ORDER BY q.decided_at DESC LIMIT 1) THEN
-    RAISE EXCEPTION 'Who allowed break-glass does not use it.' USING ERRCODE = 'RG015';
+    RAISE EXCEPTION 'The user who enabled break-glass cannot use it.' USING ERRCODE = 'RG015';
   END IF;
   RETURN NEW;
 END $function$;
@@ -103,11 +103,11 @@ CREATE OR REPLACE FUNCTION public.break_glass_is_short()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'Break-glass is never deleted.' USING ERRCODE = 'RG011'; END IF;
+  IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'A break-glass session cannot be deleted.' USING ERRCODE = 'RG011'; END IF;
   IF TG_OP = 'INSERT' THEN
     IF NOT EXISTS (SELECT 1 FROM accounts_organisation o WHERE o.id = NEW.organisation_id AND o.break_glass_allowed)
        OR NEW.reviewed_at IS NOT NULL THEN
-      RAISE EXCEPTION 'Break-glass is not allowed here.' USING ERRCODE = 'RG015';
+      RAISE EXCEPTION 'Break-glass must be enabled, and a new session cannot have a review.' USING ERRCODE = 'RG015';
     END IF;
     NEW.opened_at := clock_timestamp();
     NEW.ends_at := NEW.opened_at + interval '30 minutes';
@@ -116,10 +116,10 @@ BEGIN
   IF (to_jsonb(NEW) - 'ends_at' - 'reviewed_at' - 'reviewed_by_id' - 'review')
      IS DISTINCT FROM (to_jsonb(OLD) - 'ends_at' - 'reviewed_at' - 'reviewed_by_id' - 'review')
      OR NEW.ends_at > OLD.ends_at OR OLD.reviewed_at IS NOT NULL THEN
-    RAISE EXCEPTION 'Break-glass keeps what was written, and never lasts longer.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'A break-glass session cannot be edited or extended.' USING ERRCODE = 'RG011';
   END IF;
   IF NEW.reviewed_at IS NOT NULL AND (NEW.reviewed_by_id IS NULL OR NEW.review = '') THEN
-    RAISE EXCEPTION 'A review has somebody and some words.' USING ERRCODE = 'RG015';
+    RAISE EXCEPTION 'A review requires a reviewer and a comment.' USING ERRCODE = 'RG015';
   END IF;
   RETURN NEW;
 END $function$;
@@ -136,13 +136,13 @@ DECLARE
 BEGIN
   SELECT * INTO q FROM approvals_question WHERE organisation_id = organisation AND id = question FOR UPDATE;
   IF q.id IS NULL OR q.content_hash <> content THEN
-    RAISE EXCEPTION 'What was agreed on is something else.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'The content does not match what was approved.' USING ERRCODE = 'RG009';
   END IF;
   PERFORM 1 FROM approvals_vote v WHERE v.organisation_id = organisation AND v.question_id = question
     ORDER BY v.id FOR NO KEY UPDATE;
   IF EXISTS (SELECT 1 FROM approvals_vote v WHERE v.organisation_id = organisation AND v.question_id = question
              AND v.decision = 'reject' AND v.withdrawn_at IS NULL) THEN
-    RAISE EXCEPTION 'Somebody rejected it.' USING ERRCODE = 'RG010';
+    RAISE EXCEPTION 'The approval request was rejected.' USING ERRCODE = 'RG010';
   END IF;
   SELECT * INTO glass FROM approvals_breakglass b
     WHERE b.organisation_id = organisation AND b.id = q.break_glass_id FOR SHARE;
@@ -162,7 +162,7 @@ BEGIN
     WHERE v.organisation_id = organisation AND v.question_id = question AND v.withdrawn_at IS NULL FOR SHARE OF g;
   moment := clock_timestamp();
   IF moment >= q.expires_at THEN
-    RAISE EXCEPTION 'The question has expired.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'The approval request has expired.' USING ERRCODE = 'RG009';
   END IF;
   SELECT count(*) INTO missing FROM approvals_seat s
     WHERE s.organisation_id = organisation AND s.question_id = question AND NOT EXISTS (
@@ -174,7 +174,7 @@ BEGIN
       glass.id IS NOT NULL AND glass.person_id = q.requester_id AND glass.environment_id = q.environment_id
       AND glass.reviewed_at IS NULL AND moment >= glass.opened_at AND moment < glass.ends_at
       AND EXISTS (SELECT 1 FROM accounts_person p WHERE p.id = glass.person_id AND p.active)) IS NOT TRUE THEN
-    RAISE EXCEPTION '% of the needed votes are missing or no longer count.', missing USING ERRCODE = 'RG018';
+    RAISE EXCEPTION 'Required approvals missing or no longer valid: %.', missing USING ERRCODE = 'RG018';
   END IF;
   UPDATE approvals_vote SET consumed_at = moment
     WHERE organisation_id = organisation AND question_id = question AND consumed_at IS NULL AND withdrawn_at IS NULL;
@@ -188,7 +188,7 @@ BEGIN
   IF TG_OP = 'DELETE' OR OLD.acknowledged_at IS NOT NULL
      OR (to_jsonb(NEW) - 'acknowledged_at' - 'overdue_recorded_at')
         IS DISTINCT FROM (to_jsonb(OLD) - 'acknowledged_at' - 'overdue_recorded_at') THEN
-    RAISE EXCEPTION 'A debt stays until it is acknowledged.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'A pending acknowledgement cannot be edited or deleted.' USING ERRCODE = 'RG011';
   END IF;
   RETURN NEW;
 END $function$;
@@ -213,7 +213,7 @@ BEGIN
      OR q.requester_id <> run.requester_id
      OR (q.rule -> 'all_of', q.rule -> 'any_of', q.rule -> 'needed')
         IS DISTINCT FROM (demanded -> 'all_of', demanded -> 'any_of', demanded -> 'needed') THEN
-    RAISE EXCEPTION 'Nobody has agreed to step % of this plan.', step.position USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'Step % of this plan has not been approved.', step.position USING ERRCODE = 'RG009';
   END IF;
   IF EXISTS (SELECT 1 FROM approvals_breakglass b WHERE b.organisation_id = q.organisation_id AND b.id = q.break_glass_id
       AND b.person_id = run.requester_id AND b.environment_id = run.environment_id
@@ -226,7 +226,7 @@ BEGIN
        WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id AND v.decision = 'approve'
          AND v.content_hash = content AND v.consumed_at IS NOT NULL AND v.withdrawn_at IS NULL
          AND v.person_id <> run.requester_id) THEN
-    RAISE EXCEPTION 'Votes about step % of this plan are missing.', step.position USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'Step % of this plan is missing required approvals.', step.position USING ERRCODE = 'RG009';
   END IF;
 END $function$;
 
@@ -235,7 +235,7 @@ CREATE OR REPLACE FUNCTION public.demand_as_known(known boolean)
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  IF known IS NOT TRUE THEN RAISE EXCEPTION 'It is not as it was known.' USING ERRCODE = 'RG020'; END IF;
+  IF known IS NOT TRUE THEN RAISE EXCEPTION 'The cached state is stale.' USING ERRCODE = 'RG020'; END IF;
   RETURN true;
 END $function$;
 
@@ -254,7 +254,7 @@ BEGIN
      AND to_jsonb(NEW)->>'lifted_at' IS NOT DISTINCT FROM to_jsonb(OLD)->>'lifted_at' THEN
     RETURN NULL;
   END IF;
-  RAISE EXCEPTION 'A change of % was not recorded.', TG_TABLE_NAME USING ERRCODE = 'RG012';
+  RAISE EXCEPTION 'A change to % has no audit event.', TG_TABLE_NAME USING ERRCODE = 'RG012';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.demand_event_of_change()
@@ -264,7 +264,7 @@ AS $function$
 BEGIN
   IF NOT EXISTS (SELECT 1 FROM timeline_event e WHERE e.organisation_id = NEW.organisation_id
                  AND e.transaction = pg_current_xact_id()::text::bigint) THEN
-    RAISE EXCEPTION 'A change of % was not recorded.', TG_TABLE_NAME USING ERRCODE = 'RG012';
+    RAISE EXCEPTION 'A change to % has no audit event.', TG_TABLE_NAME USING ERRCODE = 'RG012';
   END IF;
   RETURN NULL;
 END $function$;
@@ -282,15 +282,15 @@ BEGIN
        AND v.decision = 'approve' AND v.withdrawn_at IS NULL);
   IF cardinality(q.involved) > 0 AND NOT EXISTS (SELECT FROM unnest(agreed) one WHERE one <> ALL (q.involved)) THEN
     IF q.beforehand_id IS NOT NULL THEN
-      RAISE EXCEPTION 'Whoever agreed beforehand has brought this about.' USING ERRCODE = 'RG017';
+      RAISE EXCEPTION 'All users who gave the pre-approval were involved in causing this rollback.' USING ERRCODE = 'RG017';
     END IF;
-    RAISE EXCEPTION 'Only people who brought this about have agreed.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'Approval is required from a user who was not involved in this request.' USING ERRCODE = 'RG009';
   END IF;
   IF q.beforehand_id IS NULL AND cardinality(agreed) > 0 AND NOT EXISTS (
       SELECT FROM unnest(agreed) voter WHERE voter <> ALL (q.involved) AND NOT EXISTS (
         SELECT FROM perhaps_one_person(q.organisation_id) p
          WHERE p.one = voter AND p.other = ANY (agreed || q.requester_id))) THEN
-    RAISE EXCEPTION 'Everybody who has agreed may be one person.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'The approvals may come from duplicate accounts of the same user.' USING ERRCODE = 'RG009';
   END IF;
 END $function$;
 
@@ -305,18 +305,18 @@ DECLARE
   w record;
   t record;
   newest bigint;
-  pseudonym text := 'Erased person ' || right(who::text, 6);
+  pseudonym text := 'Erased user ' || right(who::text, 6);
   address text := right(who::text, 12) || '@erased.invalid';
 BEGIN
   SELECT * INTO p FROM accounts_person WHERE id = who FOR NO KEY UPDATE;
   IF p.id IS NULL OR p.active OR p.erased_at IS NOT NULL THEN
-    RAISE EXCEPTION 'Only somebody without access can be erased, once.' USING ERRCODE = 'RG003';
+    RAISE EXCEPTION 'Only a deactivated user who has not been erased can be erased.' USING ERRCODE = 'RG003';
   END IF;
   SELECT * INTO entries, digest FROM timeline_erased(p.organisation_id);
   IF entries > 0 AND digest IS DISTINCT FROM (SELECT details ->> 'digest' FROM timeline_event
       WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND kind = 'person.erased'
       ORDER BY seq DESC LIMIT 1) THEN
-    RAISE EXCEPTION 'What was left after an earlier erasure was changed, so nobody can be erased from this record.'
+    RAISE EXCEPTION 'Cannot erase the user: audit events were modified after an earlier erasure.'
       USING ERRCODE = 'RG003';
   END IF;
   SELECT * INTO w FROM words_for(p, pseudonym, address);
@@ -375,17 +375,17 @@ BEGIN
   SELECT fence INTO newest FROM rollbacks_rollback
     WHERE organisation_id = NEW.organisation_id AND id = NEW.rollback_id FOR NO KEY UPDATE;
   IF mine IS NULL OR newest <> mine THEN
-    RAISE EXCEPTION 'The fence % is not the newest (%).', mine, newest USING ERRCODE = 'RG002';
+    RAISE EXCEPTION 'Fencing token % is stale (current: %).', mine, newest USING ERRCODE = 'RG002';
   END IF;
   IF NEW.state <> OLD.state AND NOT (
       (OLD.state = 'in_flight' AND NEW.state IN ('ambiguous','succeeded','rejected','not_sent')) OR
       (OLD.state = 'ambiguous' AND NEW.state IN ('reconciled_applied','reconciled_not_applied','conflict'))) THEN
-    RAISE EXCEPTION 'An attempt cannot go from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
+    RAISE EXCEPTION 'Invalid attempt transition from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
   END IF;
   IF (NEW.id, NEW.rollback_id, NEW.step_id, NEW.position, NEW.number, NEW.kind, NEW.part, NEW.fence, NEW.owner, NEW.idempotency_key, NEW.request_digest)
      IS DISTINCT FROM
      (OLD.id, OLD.rollback_id, OLD.step_id, OLD.position, OLD.number, OLD.kind, OLD.part, OLD.fence, OLD.owner, OLD.idempotency_key, OLD.request_digest) THEN
-    RAISE EXCEPTION 'An attempt keeps its identity.' USING ERRCODE = 'RG007';
+    RAISE EXCEPTION 'The identifying fields of an attempt are immutable.' USING ERRCODE = 'RG007';
   END IF;
   RETURN NEW;
 END $function$;
@@ -405,38 +405,38 @@ BEGIN
   SELECT f.frozen, f.held INTO stopped, shared FROM deployments_freezeswitch f
     JOIN rollbacks_rollback r ON r.organisation_id = f.organisation_id AND r.environment_id = f.environment_id
     WHERE r.organisation_id = NEW.organisation_id AND r.id = NEW.rollback_id FOR SHARE OF f;
-  IF stopped IS DISTINCT FROM false THEN RAISE EXCEPTION 'Rollbacks are frozen here.' USING ERRCODE = 'RG001'; END IF;
+  IF stopped IS DISTINCT FROM false THEN RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG001'; END IF;
   IF shared <> '[]' THEN
     said := planned_step(NEW.organisation_id, NEW.rollback_id, NEW.position);
     IF shared ? (said #>> '{connection,id}') AND (said ->> 'risk' <> 'safe' OR said ->> 'action' IN ('flags_on','flags_off')) THEN
-      RAISE EXCEPTION 'What this step changes is frozen elsewhere.' USING ERRCODE = 'RG001';
+      RAISE EXCEPTION 'The target of this step is frozen in another environment.' USING ERRCODE = 'RG001';
     END IF;
   END IF;
   SELECT * INTO run FROM rollbacks_rollback
     WHERE organisation_id = NEW.organisation_id AND id = NEW.rollback_id FOR NO KEY UPDATE;
   IF mine IS NULL OR run.fence <> mine OR NEW.fence <> mine THEN
-    RAISE EXCEPTION 'The fence % is not the newest (%).', mine, run.fence USING ERRCODE = 'RG002';
+    RAISE EXCEPTION 'Fencing token % is stale (current: %).', mine, run.fence USING ERRCODE = 'RG002';
   END IF;
   IF (run.state <> 'running' OR (NEW.kind = 'apply' AND (run.cancel_requested OR run.pause_requested OR run.compensating))
      OR (NEW.kind = 'compensate' AND NOT run.compensating)) AND NOT turns_off_again(run, NEW.kind, NEW.position) THEN
-    RAISE EXCEPTION 'No new intent while the rollback is %.', run.state USING ERRCODE = 'RG003';
+    RAISE EXCEPTION 'Cannot start an attempt while the rollback is %.', run.state USING ERRCODE = 'RG003';
   END IF;
   IF NEW.kind = 'apply' AND EXISTS (SELECT 1 FROM rollbacks_step s
       WHERE s.rollback_id = NEW.rollback_id AND s.position < NEW.position
       AND s.state NOT IN ('succeeded','skipped') AND NOT (s.state = 'failed' AND s.on_failure = 'continue')) AND NOT turns_off_again(run, NEW.kind, NEW.position) THEN
-    RAISE EXCEPTION 'Steps go in order.' USING ERRCODE = 'RG004';
+    RAISE EXCEPTION 'Steps must run sequentially.' USING ERRCODE = 'RG004';
   END IF;
 
   IF NEW.kind = 'apply' THEN
     SELECT * INTO step FROM rollbacks_step s WHERE s.organisation_id = NEW.organisation_id AND s.id = NEW.step_id
       AND s.rollback_id = NEW.rollback_id AND s.position = NEW.position AND s.state = 'running';
     IF step.id IS NULL THEN
-      RAISE EXCEPTION 'No new intent for a step that is not running.' USING ERRCODE = 'RG003';
+      RAISE EXCEPTION 'Cannot start an attempt for a step that is not running.' USING ERRCODE = 'RG003';
     END IF;
     IF step.agreement <> '' THEN PERFORM demand_agreement(step); END IF;
   END IF;
 
-  IF NEW.state <> 'in_flight' THEN RAISE EXCEPTION 'An attempt is born in flight.' USING ERRCODE = 'RG005'; END IF;
+  IF NEW.state <> 'in_flight' THEN RAISE EXCEPTION 'A new attempt must have the state in_flight.' USING ERRCODE = 'RG005'; END IF;
   RETURN NEW;
 END $function$;
 
@@ -459,7 +459,7 @@ CREATE OR REPLACE FUNCTION public.never_changes()
 AS $function$
 BEGIN
   IF TG_OP = 'UPDATE' AND erases() THEN RETURN NEW; END IF;
-  RAISE EXCEPTION '% never changes.', TG_TABLE_NAME USING ERRCODE = 'RG011';
+  RAISE EXCEPTION 'Rows in % are immutable.', TG_TABLE_NAME USING ERRCODE = 'RG011';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.nothing_stays_on()
@@ -469,7 +469,7 @@ AS $function$
 DECLARE
   names text := (SELECT string_agg(name, ', ') FROM still_on(NEW.organisation_id, NEW.id) AS name);
 BEGIN
-  IF names IS NOT NULL THEN RAISE EXCEPTION 'A run does not end while this is on: %.', names USING ERRCODE = 'RG016'; END IF;
+  IF names IS NOT NULL THEN RAISE EXCEPTION 'The run cannot end while these are still enabled: %.', names USING ERRCODE = 'RG016'; END IF;
   RETURN NEW;
 END $function$;
 
@@ -480,7 +480,7 @@ AS $function$
 BEGIN
   IF OLD.state <> 'running' OR EXISTS (
       SELECT FROM rollbacks_attempt a WHERE a.rollback_id = NEW.id AND a.state IN ('in_flight','ambiguous')) THEN
-    RAISE EXCEPTION 'A run that still changes something gives way to no other.' USING ERRCODE = 'RG003';
+    RAISE EXCEPTION 'Only a running rollback with no unresolved attempts can be superseded.' USING ERRCODE = 'RG003';
   END IF;
   RETURN NEW;
 END $function$;
@@ -528,7 +528,7 @@ CREATE OR REPLACE FUNCTION public.published_revision_never_changes()
 AS $function$
 BEGIN
   IF OLD.state = 'published' THEN
-    RAISE EXCEPTION 'A published revision never changes.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'A published revision is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF TG_OP = 'DELETE' THEN RETURN OLD; END IF;
   RETURN NEW;
@@ -540,7 +540,7 @@ CREATE OR REPLACE FUNCTION public.question_keeps_its_answer()
 AS $function$
 BEGIN
   IF OLD.beforehand_id IS NOT NULL OR OLD.state <> 'open' OR NEW.beforehand_id = NEW.id THEN
-    RAISE EXCEPTION 'A question keeps how it was decided.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'The decision on an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
   RETURN NEW;
 END $function$;
@@ -550,7 +550,7 @@ CREATE OR REPLACE FUNCTION public.question_keeps_its_causes()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  RAISE EXCEPTION 'A question keeps who brought it about.' USING ERRCODE = 'RG011';
+  RAISE EXCEPTION 'The users involved in an approval request cannot be changed.' USING ERRCODE = 'RG011';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.question_keeps_its_content()
@@ -563,13 +563,13 @@ BEGIN
      IS DISTINCT FROM
      (OLD.id, OLD.organisation_id, OLD.requester_id, OLD.content_hash, OLD.rule, OLD.expires_at, OLD.losses, OLD.confirm,
       OLD.kind, OLD.service_id, OLD.environment_id, OLD."right") THEN
-    RAISE EXCEPTION 'A question keeps its content.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'The content of an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF NEW.break_glass_id IS DISTINCT FROM OLD.break_glass_id AND (OLD.break_glass_id IS NOT NULL OR OLD.state <> 'open') THEN
-    RAISE EXCEPTION 'A question keeps how it was decided.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'The decision on an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF OLD.state <> 'open' AND NEW.state <> OLD.state AND NOT (OLD.state = 'granted' AND NEW.state = 'void') THEN
-    RAISE EXCEPTION 'A question that is % stays so.', OLD.state USING ERRCODE = 'RG013';
+    RAISE EXCEPTION 'An approval request that is % cannot change state.', OLD.state USING ERRCODE = 'RG013';
   END IF;
   RETURN NEW;
 END $function$;
@@ -651,30 +651,30 @@ BEGIN
     IF NEW.state = 'queued' THEN
       PERFORM consume_votes(NEW.organisation_id, NEW.question_id, NEW.plan_hash);
     ELSIF NEW.state <> 'awaiting_approval' THEN
-      RAISE EXCEPTION 'A rollback cannot be born %.', NEW.state USING ERRCODE = 'RG005';
+      RAISE EXCEPTION 'Invalid initial rollback state: %.', NEW.state USING ERRCODE = 'RG005';
     END IF;
     RETURN NEW;
   END IF;
-  IF NEW.fence < OLD.fence THEN RAISE EXCEPTION 'A fence never goes back.' USING ERRCODE = 'RG008'; END IF;
+  IF NEW.fence < OLD.fence THEN RAISE EXCEPTION 'A fencing token cannot decrease.' USING ERRCODE = 'RG008'; END IF;
   IF NEW.fence <> OLD.fence AND NEW.lease_epoch IS DISTINCT FROM rollbacks_schema_epoch() THEN
-    RAISE EXCEPTION 'Code of schema epoch % takes no run of epoch %.', NEW.lease_epoch, rollbacks_schema_epoch()
+    RAISE EXCEPTION 'A worker at schema epoch % cannot claim a run at epoch %.', NEW.lease_epoch, rollbacks_schema_epoch()
       USING ERRCODE = 'RG014';
   END IF;
   IF NEW.state <> OLD.state AND OLD.state IN ('succeeded','failed','cancelled','rejected','expired') THEN
-    RAISE EXCEPTION 'A rollback that is % stays so.', OLD.state USING ERRCODE = 'RG013';
+    RAISE EXCEPTION 'A rollback that is % cannot change state.', OLD.state USING ERRCODE = 'RG013';
   END IF;
   IF OLD.state <> 'awaiting_approval' AND NEW.plan_hash <> OLD.plan_hash THEN
-    RAISE EXCEPTION 'A started rollback keeps its plan.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'The plan of a started rollback is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF (NEW.requester_id, NEW.environment_id, NEW.organisation_id) IS DISTINCT FROM
      (OLD.requester_id, OLD.environment_id, OLD.organisation_id) THEN
-    RAISE EXCEPTION 'A rollback keeps its requester and its environment.' USING ERRCODE = 'RG007';
+    RAISE EXCEPTION 'The requester and environment of a rollback are immutable.' USING ERRCODE = 'RG007';
   END IF;
   IF OLD.state = 'awaiting_approval' AND NEW.state <> OLD.state THEN
     IF NEW.state = 'queued' THEN
       PERFORM consume_votes(NEW.organisation_id, NEW.question_id, NEW.plan_hash);
     ELSIF NEW.state NOT IN ('rejected','expired','cancelled') THEN
-      RAISE EXCEPTION 'An unapproved rollback cannot become %.', NEW.state USING ERRCODE = 'RG003';
+      RAISE EXCEPTION 'An unapproved rollback cannot transition to %.', NEW.state USING ERRCODE = 'RG003';
     END IF;
   END IF;
   RETURN NEW;
@@ -705,7 +705,7 @@ BEGIN
                       WHERE r.organisation_id = NEW.organisation_id AND r.id::text = said ->> 'excused_by' AND r.active
                         AND coalesce(r.demand -> 'all_of', '[]') = '[]' AND coalesce(r.demand -> 'any_of', '[]') = '[]')
   THEN
-    RAISE EXCEPTION 'Nobody else has agreed to change production.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'Production changes require approval from someone other than the requester.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $function$;
@@ -736,7 +736,7 @@ AS $function$
 BEGIN
   IF TG_OP = 'DELETE' OR OLD.ended_at IS NOT NULL
      OR (to_jsonb(NEW) - 'ended_at') IS DISTINCT FROM (to_jsonb(OLD) - 'ended_at') THEN
-    RAISE EXCEPTION 'A standing agreement keeps its terms, and stays over.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'A pre-approval cannot be edited or reactivated.' USING ERRCODE = 'RG011';
   END IF;
   RETURN NEW;
 END $function$;
@@ -773,7 +773,7 @@ BEGIN
      OR (NEW.agreement = 'granted' AND OLD.agreement <> 'granted')
      OR (NEW.kind = 'gate' AND NEW.state = 'succeeded' AND OLD.state <> 'succeeded') THEN
     IF NEW.kind = 'gate' AND NEW.state = 'skipped' THEN
-      RAISE EXCEPTION 'A gate is never left out.' USING ERRCODE = 'RG009';
+      RAISE EXCEPTION 'An approval gate cannot be skipped.' USING ERRCODE = 'RG009';
     END IF;
     PERFORM demand_agreement(NEW);
   END IF;
@@ -785,7 +785,7 @@ CREATE OR REPLACE FUNCTION public.step_keeps_its_need()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  RAISE EXCEPTION 'The plan says whether a step needs an agreement.' USING ERRCODE = 'RG011';
+  RAISE EXCEPTION 'The approval requirement of a step must match the plan.' USING ERRCODE = 'RG011';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.step_needs_its_people()
@@ -827,7 +827,7 @@ CREATE OR REPLACE FUNCTION public.superseded_stays()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  RAISE EXCEPTION 'A rollback that is superseded stays so.' USING ERRCODE = 'RG013';
+  RAISE EXCEPTION 'A superseded rollback cannot change state.' USING ERRCODE = 'RG013';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.timeline_append_only()
@@ -849,7 +849,7 @@ BEGIN
       RETURN NEW;
     END IF;
   END IF;
-  RAISE EXCEPTION 'The record is append-only.' USING ERRCODE = 'RG011';
+  RAISE EXCEPTION 'The audit log is append-only.' USING ERRCODE = 'RG011';
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.timeline_chain()
@@ -915,7 +915,7 @@ BEGIN
     IF NOT was.body::jsonb ? 'erased' AND was.hash <> sha256(was.previous_hash || int8send(was.seq)
         || sha256(convert_to(was.body, 'UTF8')) || convert_to(was.actor_name, 'UTF8')
         || int8send((extract(epoch from was.recorded_at) * 1000000)::bigint)) THEN
-      RAISE EXCEPTION 'Number % of the record is not whole, so nobody can be erased from it.', e.seq
+      RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', e.seq
         USING ERRCODE = 'RG003';
     END IF;
     e.body := (timeline_said(e) || jsonb_build_object('salt', gen_random_uuid(), 'erased', true))::text;
@@ -970,7 +970,7 @@ DECLARE
 BEGIN
   SELECT * INTO q FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
   IF q.break_glass_id IS NULL AND NOT EXISTS (SELECT FROM rightful_holdings(q) r WHERE r.person_id = NEW.person_id) THEN
-    RAISE EXCEPTION 'A vote counts only with the right to agree.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $function$;
@@ -994,11 +994,11 @@ BEGIN
      OR OLD.consumed_at IS NOT NULL OR OLD.withdrawn_at IS NOT NULL
      OR (NEW.withdrawn_because <> '' AND NEW.withdrawn_at IS NULL)
      OR (NEW.consumed_at IS NOT NULL AND NEW.withdrawn_at IS NOT NULL) THEN
-    RAISE EXCEPTION 'A vote keeps its answer.' USING ERRCODE = 'RG011';
+    RAISE EXCEPTION 'An approval or rejection cannot be edited.' USING ERRCODE = 'RG011';
   END IF;
   IF NEW.withdrawn_at IS NOT NULL AND NOT EXISTS (SELECT 1 FROM approvals_question q
       WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id AND q.state = 'open') THEN
-    RAISE EXCEPTION 'A vote that has decided stays.' USING ERRCODE = 'RG013';
+    RAISE EXCEPTION 'An approval cannot be withdrawn after the request is closed.' USING ERRCODE = 'RG013';
   END IF;
   RETURN NEW;
 END $function$;
@@ -1027,7 +1027,7 @@ BEGIN
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
       AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', NEW.incident_id::text, NEW.audience, NEW.phase,
           coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
-    RAISE EXCEPTION 'Nobody was asked about these words.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'This status update has no matching approval request.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $function$;
@@ -1088,7 +1088,7 @@ BEGIN
         AND NOT EXISTS (SELECT 1 FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
           AND NOT EXISTS (SELECT 1 FROM approvals_vote v WHERE v.organisation_id = s.organisation_id AND v.seat_id = s.id
             AND v.decision = 'approve' AND v.content_hash = q.content_hash AND v.consumed_at IS NOT NULL))) THEN
-    RAISE EXCEPTION 'Nobody has agreed to these words.' USING ERRCODE = 'RG009';
+    RAISE EXCEPTION 'This status update has not been approved.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $function$;

@@ -30,7 +30,7 @@ def test_admin_erases_person_after_confirming_email(ada: Person, sam: Person) ->
     assert rejected_response.status_code == 422
     assert "Type sam@harbour.example" in rejected_response.content.decode()
     html = browser.post(f"{page}erasure/", {"confirm": " Sam@harbour.example "}, follow=True).content.decode()
-    assert f"Erased person {str(sam.pk)[-6:]}" in html
+    assert f"Erased user {str(sam.pk)[-6:]}" in html
     assert "activity is retained without their name" in html
     assert "Sam" not in html + browser.get("/people/").content.decode()
     assert not User.objects.filter(email="sam@harbour.example").exists()

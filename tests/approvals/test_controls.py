@@ -204,7 +204,7 @@ def test_person_who_enabled_break_glass_cannot_use_it(team: Any, ada: Any, carl:
     assert break_glass.may_open(carl, environment)
     # The database enforces this too.
     now = database_now()
-    with pytest.raises(DatabaseError, match="Who allowed break-glass does not use it"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="who enabled break-glass cannot use it"), transaction.atomic():
         BreakGlass.objects.create(
             organisation=team, person=ada, environment=environment, reason="Mine", opened_at=now, ends_at=now
         )

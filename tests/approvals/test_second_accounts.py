@@ -57,7 +57,7 @@ def test_requester_cannot_approve_with_duplicate_account(team: Any, twin: Person
     assert f"({twin.email}) may be a duplicate of Rae" in build_card(approval_request)["involved"]
     assert [entry["person"] for entry in as_json(approval_request)["involved"]] == [twin.email]
     # The database enforces this too.
-    with pytest.raises(DatabaseError, match="may be one person"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="duplicate accounts"), transaction.atomic():
         insert_vote(approval_request, twin, approval_request.slots.get())
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(state="granted")
 

@@ -89,5 +89,5 @@ def test_concurrent_completions_record_one_per_item(checklist, ian, tess):
 @pytest.mark.django_db(transaction=True)
 def test_completions_are_immutable_in_database(item, ian):
     lifecycle.set_item_result(item, by=ian, result="done")
-    with pytest.raises(DatabaseError, match="never changes"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="immutable"), transaction.atomic():
         ItemCompletion.objects.update(result="not_applicable")

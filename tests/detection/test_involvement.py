@@ -60,9 +60,9 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
     assert (response.status_code, response.json()["detail"]) == (403, reason)
     assert questions.list_awaiting_vote(calm_scenario.ava) == []
     # The database enforces the same rule.
-    with pytest.raises(DatabaseError, match="Only people who brought this about"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="a user who was not involved"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted")
-    with pytest.raises(DatabaseError, match="keeps who brought it about"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="involved in an approval request cannot be changed"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(involved=[])
 
     # An uninvolved founder can approve.
@@ -158,5 +158,5 @@ def test_pre_approval_does_not_apply_if_all_approvers_are_involved(calm_scenario
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
     assert rollback.state == "awaiting_approval"
     event_text = " ".join(rollback.incident.events.values_list("text", flat=True))
-    assert "Whoever agreed beforehand has brought this about" in event_text
+    assert "All users who gave the pre-approval were involved" in event_text
     assert pre_approvals.find_in_force(watch) is not None, "the pre-approval remains valid for later incidents"

@@ -78,13 +78,13 @@ def test_database_blocks_start_without_valid_pre_approval(
     cleos_roles = RoleAssignment.objects.filter(person=calm_scenario.cleo)
     assert (
         get_denial_reason(lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"))
-        == "What was agreed beforehand is over."
+        == "The pre-approval has expired or been revoked."
     )
     assert (
         get_denial_reason(lambda: freezes.freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
-        == "Rollbacks are frozen here."
+        == "Rollbacks are frozen in this environment."
     )
-    assert "could not agree to it any more" in get_denial_reason(cleos_roles.delete)
+    assert "is no longer an eligible approver" in get_denial_reason(cleos_roles.delete)
     # Without any of those changes, it starts.
     pre_approvals.start_rollback(proposal)
     proposal.rollback.refresh_from_db()
@@ -114,7 +114,7 @@ def test_pre_approval_votes_do_not_count_without_proposal_row(
         inputs={},
     )
     manual_rollback = proposals.propose(proposal_input, draft)
-    with pytest.raises(DatabaseError, match="Nobody has agreed to this beforehand"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="No pre-approval covers this rollback"), transaction.atomic():
         grant_from_pre_approval(manual_rollback.approval_request, active_pre_approval.approval_request)
     assert {proposal.rollback.state, manual_rollback.state} == {"awaiting_approval"}
 

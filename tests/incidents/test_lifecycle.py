@@ -172,7 +172,7 @@ def test_every_transition_targets_a_known_state():
 @pytest.mark.django_db(transaction=True)
 def test_database_rejects_state_change_without_audit_event(environment):
     incident = IncidentFactory(environment=environment)
-    with pytest.raises(DatabaseError, match="was not recorded"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="has no audit event"), transaction.atomic():
         Incident.objects.filter(pk=incident.pk).update(state="identified")
 
 

@@ -223,10 +223,10 @@ def test_app_role_can_erase_only_through_erase_person(prepare_env: dict[str, str
         assert connection.execute("SELECT erases()").fetchone() == (False,), (
             "the flag only takes effect inside the owner's function"
         )
-        with pytest.raises(psycopg.Error, match="Only somebody without access"):
+        with pytest.raises(psycopg.Error, match="Only a deactivated user"):
             connection.execute("SELECT erase_person(id) FROM accounts_person")
     output = run_manage({**prepare_env, "DATABASE_OWNER_URL": ""}, "shell", "--no-imports", "-c", ERASE_PERSON_SCRIPT)
-    assert "Erased person" in output
+    assert "Erased user" in output
     assert "with an erased name" in output
 
 

@@ -48,7 +48,7 @@ def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> N
     with pytest.raises(ApplicationError, match=r"approval expired while RB-1 was paused\. No requests were sent"):
         lifecycle.resume(rollback, by=scenario.rae, reason="Now")
     # The database enforces the same rule.
-    with pytest.raises(DatabaseError, match="has run out, and nothing was sent"), transaction.atomic():
+    with pytest.raises(DatabaseError, match="expired before any request was sent"), transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(pause_requested=False)
     # Updating the plan cancels the run and creates a new proposal.
     browser = sign_in(scenario.rae)

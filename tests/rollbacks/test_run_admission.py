@@ -37,7 +37,7 @@ def test_run_with_pending_changes_cannot_be_superseded(scenario: Scenario) -> No
     scenario.outside.inject_fault(kind="reset_before", slug="vercel")
     scenario.run(rollback, until=lambda run: run.attempts.filter(state="ambiguous").exists())
     assert not environment_queue.is_only_monitoring(rollback)
-    with pytest.raises(DatabaseError, match="gives way to no other"):
+    with pytest.raises(DatabaseError, match="can be superseded"):
         Rollback.objects.filter(pk=rollback.pk).update(state="superseded")
 
 

@@ -116,7 +116,7 @@ def test_playbook_cannot_let_one_person_change_production(scenario: Scenario, va
     assert rollback.state == "awaiting_approval"
     approvals = json.loads(bytes(rollback.plan.canonical))["approvals"]
     assert "founder" in approvals["any_of"], "any role that can approve in production is eligible"
-    assert "required by “What changes production needs a second person”" in approvals["because"]
+    assert "required by “Production changes require a second user”" in approvals["because"]
     assert approval_rules.get_outdated_reason(rollback) == ""
 
 
@@ -212,6 +212,6 @@ def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
     # Forge a plan that does not name the rule that waives approval.
     exempting_rule = json.loads(draft.canonical)["production"]["excused_by"]
     forged_draft = replace(draft, canonical=draft.canonical.replace(exempting_rule.encode(), b"no-rule"))
-    with pytest.raises(DatabaseError, match="Nobody else has agreed to change production"):
+    with pytest.raises(DatabaseError, match="Production changes require approval"):
         scenario.start(proposals.propose(proposal_input, forged_draft))
     assert scenario.start(proposals.propose(replace(proposal_input, rollback_id=new_id()), draft)).state == "queued"

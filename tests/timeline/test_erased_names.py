@@ -43,7 +43,7 @@ def test_chain_verifies_after_erasure_and_reports_redacted_count(erased_person: 
     organisation = erased_person.organisation
     assert verify_chain(organisation.pk)[1] is None
     texts = list(Event.objects.filter(organisation=organisation).order_by("seq").values_list("text", flat=True))
-    name = f"Erased person {str(erased_person.pk)[-6:]}"
+    name = f"Erased user {str(erased_person.pk)[-6:]}"
     assert f"{name} noted a first line" in texts
     assert f"Rollback Portal noted thanks,\n{name}: {str(erased_person.pk)[-12:]}@erased.invalid." in texts
     call_command("audit", "verify")
@@ -94,7 +94,7 @@ def test_tampering_with_redacted_entry_is_detected(erased_person: Person, tmp_pa
     assert fault is not None
     assert (verified_count, fault.seq) == (
         fault.seq - 1,
-        Event.objects.get(text__contains="Erased person", kind="person.added").seq,
+        Event.objects.get(text__contains="Erased user", kind="person.added").seq,
     )
     assert "does not match the erasure digest" in fault.message
 
@@ -112,7 +112,7 @@ def test_erasure_is_rejected_when_chain_is_broken(audited_org: Organisation) -> 
     person = PersonFactory(organisation=audited_org, name="Ida Noddack")
     with forging.unguarded() as cursor:
         cursor.execute("UPDATE timeline_event SET hash = sha256(hash) WHERE kind = 'person.added'")
-    with pytest.raises(DatabaseError, match="is not whole"):
+    with pytest.raises(DatabaseError, match="failed verification"):
         erasure.erase(person, by=SYSTEM)
     person.refresh_from_db()
     assert (person.name, person.active) == ("Ida Noddack", True)
