@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
@@ -22,7 +22,8 @@ from apps.playbooks.file_format.writer import content_hash, to_yaml
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-DEFAULT_DOCUMENT_NAME = "A document"  # also used to look up earlier imports of an untitled document
+DEFAULT_DOCUMENT_NAME = "Untitled document"
+UNTITLED_NAMES = (DEFAULT_DOCUMENT_NAME, "A document")  # earlier versions stored the latter
 MIN_SHARED_LINE_RATIO = 0.5  # below this, two documents with the same name are unrelated
 
 
@@ -62,10 +63,11 @@ def correct(document: Document, *, by: Person, line: int, correction: str) -> Do
         int(line_number): stored_correction for line_number, stored_correction in document.corrections.items()
     } | {line: correction}
     imported = _parse_or_raise(bytes(document.original), corrections, "Nothing was changed.")
+    unaffected = _find_unaffected_procedures(reparse(document), imported)
     document.corrections = {
         str(line_number): stored_correction for line_number, stored_correction in corrections.items()
     }
-    _sync_drafts(document, imported, by=by)
+    _sync_drafts(document, imported, by=by, unaffected=unaffected)
     return document
 
 
@@ -103,7 +105,20 @@ def _parse_or_raise(data: bytes, corrections: Mapping[int, str], error_suffix: s
         raise InvalidInputError(f"{error} {error_suffix}", code="invalid_document", field="document") from error
 
 
-def _sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> None:
+def _find_unaffected_procedures(before: ImportResult, after: ImportResult) -> set[int]:
+    """Return the heading lines of the procedures that a correction does not change.
+
+    Stored hashes cannot show this, because an earlier version of the importer may have generated different text.
+    """
+    previous_yaml = {procedure.heading_line: to_yaml(procedure.definition) for procedure in before.procedures}
+    return {
+        procedure.heading_line
+        for procedure in after.procedures
+        if previous_yaml.get(procedure.heading_line) == to_yaml(procedure.definition)
+    }
+
+
+def _sync_drafts(document: Document, imported: ImportResult, *, by: Person, unaffected: Collection[int] = ()) -> None:
     """Create, update or discard the draft of each procedure, and store the outcome of every line."""
     previous_drafts: Mapping[str, Any] = document.import_report.get("drafts", {})
     revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}
@@ -121,6 +136,8 @@ def _sync_drafts(document: Document, imported: ImportResult, *, by: Person) -> N
         new_hash = content_hash(parse(content))
         if previous is None:
             lifecycle.create_draft(document.organisation, by=by, content=content, document=document)
+        elif procedure.heading_line in unaffected:
+            new_hash = previous["hash"]
         elif new_hash != previous["hash"]:
             revision = _require_unmodified(revisions.get(slug), previous["hash"])
             lifecycle.revise(revision, by=by, content=content, edits=revision.edits)
@@ -165,9 +182,8 @@ def _is_slug_taken(document: Document, slug: str) -> bool:
     same_slug = Playbook.objects.filter(organisation=document.organisation, slug=slug)
     if not same_slug.exists():
         return False
-    earlier_imports = Document.objects.filter(name=document.name, revisions__playbook__in=same_slug).exclude(
-        pk=document.pk
-    )
+    names = UNTITLED_NAMES if document.name in UNTITLED_NAMES else (document.name,)
+    earlier_imports = Document.objects.filter(name__in=names, revisions__playbook__in=same_slug).exclude(pk=document.pk)
     latest_import = earlier_imports.order_by("-created_at").first()
     return latest_import is None or not _are_same_document(bytes(latest_import.original), bytes(document.original))
 

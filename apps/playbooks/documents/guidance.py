@@ -161,7 +161,7 @@ class GuidanceExtractor:
 
     def _after(self, classified: ClassifiedBlock, text: str) -> None:
         """Add an item to the checklist named by the block's label, creating the checklist if needed."""
-        title = classified.label[:120] or "Afterwards"
+        title = classified.label[:120] or "Follow-up"
         checklists = self.fields.setdefault("checklists", [])
         checklist = next((candidate for candidate in checklists if candidate["title"] == title), None)
         if checklist is None:

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-LAYOUT_MESSAGE = "Layout."  # stored with each import and compared when it is displayed, so the wording must not change
+LAYOUT_MESSAGE = "Formatting only."
+LAYOUT_MESSAGES = (LAYOUT_MESSAGE, "Layout.")  # earlier versions stored the latter
 LAYOUT_LINE_RE = re.compile(r"[\s|:+=*_-]+|\s*(?:>\s*)?(?:```|~~~)[\w -]*")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-REDACTED = "<secret left out>"
+REDACTED = "<secret redacted>"
 SECRET_NAME_PATTERN = (
     r"pass(?:word|wd|phrase|wort)?|pwd|kennwort|mot[_ -]de[_ -]passe|contraseña|senha|secret(?:[_-]?(?:key"  # noqa: S105
     r"|access[_-]?key))?"

@@ -80,7 +80,8 @@ def parse_approvals(passages: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
     """Return the approval rule for `(label, text)` pairs, and a review prompt if the rule is uncertain."""
     rule, review_prompt = _infer_approval_rule(passages)
     known_roles = find_roles("\n".join(text for _, text in passages))
-    custom_roles = [match[0] for _, text in passages for match in CUSTOM_ROLE_RE.finditer(text)]
+    # Remove known roles first, or the end of “Client Success Lead” would match as a custom role.
+    custom_roles = [match[0] for _, text in passages for match in CUSTOM_ROLE_RE.finditer(ROLE_RE.sub(",", text))]
     if (
         rule
         and not review_prompt

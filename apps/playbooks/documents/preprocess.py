@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from html import unescape
 from itertools import pairwise
 
+from apps.playbooks.documents.line_report import LAYOUT_MESSAGE
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.nodes import Node
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
@@ -114,7 +115,7 @@ class _HtmlConverter:
 
     def __call__(self, line_number: int, line: str) -> tuple[str, str]:
         if ADMONITION_RE.match(line):
-            return "", "Layout."
+            return "", LAYOUT_MESSAGE
         line = self._normalise_list_marker(line)
         if "<" not in line or not HTML_TAG_RE.search(line):
             return line, ""
@@ -126,7 +127,7 @@ class _HtmlConverter:
             for part in _split_at_tags(line)
         )
         text = text if text.startswith("#") else text.rstrip()
-        return (unescape(text), "") if text.strip() else ("", "Layout.")
+        return (unescape(text), "") if text.strip() else ("", LAYOUT_MESSAGE)
 
     def _normalise_list_marker(self, line: str) -> str:
         for pattern in (KEYCAP_NUMBER_RE, FULLWIDTH_NUMBER_RE, CIRCLED_NUMBER_RE):

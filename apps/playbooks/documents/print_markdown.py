@@ -54,7 +54,7 @@ def _render_footer(definition: Definition, origin: str) -> str:
     source = to_yaml(definition)
     fence = "`" * max(3, 1 + max((len(backticks) for backticks in re.findall("`+", source)), default=0))
     origin = f", {origin}" if origin else ""
-    provenance = f"Playbook `{definition.slug}`{origin}. Its content has the hash\n`{content_hash(definition)}`."
+    provenance = f"Playbook `{definition.slug}`{origin}. Content hash:\n`{content_hash(definition)}`."
     details = (
         f"<details>\n<summary>{SOURCE_SUMMARY}</summary>\n\n{fence}{SOURCE_FENCE_INFO}\n{source}{fence}\n\n</details>\n"
     )

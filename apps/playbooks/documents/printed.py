@@ -15,7 +15,10 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 EMBEDDED_YAML_RE = re.compile(
     rf"^ {{0,3}}(`{{3,}}){re.escape(SOURCE_FENCE_INFO)}[ \t]*\n(.*?)^ {{0,3}}\1[ \t]*$", re.MULTILINE | re.DOTALL
 )
-ORIGIN_RE = re.compile(r"^Playbook `([a-z0-9_-]{1,60})`(?:, (.+))?\. Its content has the hash$", re.MULTILINE)
+# Earlier versions printed "Its content has the hash".
+ORIGIN_RE = re.compile(
+    r"^Playbook `([a-z0-9_-]{1,60})`(?:, (.+))?\. (?:Content hash:|Its content has the hash)$", re.MULTILINE
+)
 
 
 def parse_embedded_playbook(lines: tuple[str, ...], report: LineReport) -> tuple[Definition, tuple[str, ...]] | None:
@@ -75,7 +78,7 @@ def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, rep
         line.strip() for line in to_markdown(definition, origin=(origin[2] or "") if origin else "").split("\n")
     }
     for line_number, line in enumerate(lines, start=1):
-        if line.strip() in expected_lines:
+        if line.strip() in expected_lines or (origin and line == origin[0] and origin[1] == definition.slug):
             report.mark_understood("Generated from the embedded YAML.", line_number)
         else:
             report.mark_needs_decision(

@@ -152,13 +152,13 @@ def derive_step_name(text: str) -> str:
     """Derive a step name from the first paragraph of `text`, or from its first command."""
     line = _get_first_paragraph(text)
     if not re.match(r"`{3,}|~{3,}", line):
-        return truncate_name(_clean_title(line)) or "Read this"
+        return truncate_name(_clean_title(line)) or "Follow the instructions"
     code = FENCED_CODE_RE.search(text)
     code_lines = [code_line.strip() for code_line in (code[2] if code else "").split("\n") if code_line.strip()]
     commands = [code_line for code_line in code_lines if not re.match(r"#|--\s|//|::|REM\b", code_line)]
-    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or ["Read this"])[0])
+    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or ["Follow the instructions"])[0])
     if any(ALTERNATIVE_COMMENT_RE.match(code_line) for code_line in code_lines):
-        return truncate_name(f"One of these ways: {first_command}")
+        return truncate_name(f"Choose one: {first_command}")
     extra_count = sum(map(is_command, commands[1:]))
     # Leave room for the “and N more commands” suffix.
     return truncate_name(first_command, MAX_NAME_LENGTH - 22) + (

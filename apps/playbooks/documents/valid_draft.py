@@ -20,7 +20,7 @@ Fields = dict[str, Any]
 FIELD_PATH_RE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
 FALLBACK_STEP = {
     "name": "Follow the document",
-    "human": "Do what the document tells, and say here when it is done.",
+    "human": "Follow the instructions in the document, then mark this step as done.",
 }
 REQUIRED_FIELDS = ("version", "slug", "name", "steps")
 FALLBACK_IDENTITY = {"slug": "imported-procedure", "name": "Imported procedure"}

@@ -10,7 +10,7 @@ from apps.playbooks.documents.blocks import BlockKind
 from apps.playbooks.documents.categories import BlockCategory, ClassifiedBlock
 from apps.playbooks.documents.commands import Suggestion
 from apps.playbooks.documents.import_document import ImportResult
-from apps.playbooks.documents.line_report import LAYOUT_MESSAGE, LineOutcome
+from apps.playbooks.documents.line_report import LAYOUT_MESSAGES, LineOutcome
 from apps.playbooks.documents.source import read_source
 from apps.playbooks.documents.steps import MANUAL_CHOICE, DraftStep
 from apps.playbooks.models import Document, Revision
@@ -96,7 +96,7 @@ def _group_lines(
             draft=drafts.get(entry["draft"]),
         )
         previous = rows[-1] if rows else None
-        if previous is not None and entry["text"] == LAYOUT_MESSAGE:
+        if previous is not None and entry["text"] in LAYOUT_MESSAGES:
             rows[-1] = replace(previous, lines=(*previous.lines, *row.lines))
             continue
         same_outcome = previous is not None and (previous.outcome, previous.text, previous.draft) == (

@@ -6,6 +6,7 @@ import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 
 from apps.playbooks import document_import, lifecycle
+from apps.playbooks.documents.steps import MANUAL_CHOICE
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.timeline.models import Event
 from tests.playbooks.conftest import api_client_for, browser_for
@@ -135,3 +136,13 @@ def test_html_in_document_is_escaped(rae):
     assert response.status_code == 200
     assert b"<script>alert" not in response.content
     assert b"<img" not in response.content
+
+
+def test_correction_skips_other_drafts_generated_by_an_older_importer(rae):
+    document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
+    heading_line, older_draft = next(iter(document.import_report["drafts"].items()))
+    older_draft["hash"] = "hash of text that this version no longer generates"
+    document.save(update_fields=["import_report"])
+    restore_line = DERRIMUT.splitlines().index(b"# STEP 7: Start the restore") + 1
+    corrected = document_import.correct(document, by=rae, line=restore_line, correction=MANUAL_CHOICE)
+    assert corrected.import_report["drafts"][heading_line] == older_draft
