@@ -6,28 +6,55 @@ import ast
 import re
 from collections.abc import Iterator
 
+import pytest
+import yaml
+
+from apps.playbooks.linter.messages import iter_strings
 from tests.conventions.sources import ROOT, get_relative_path, list_nodes, parse_modules
 
 DEPRECATED_TERMS_RE = re.compile(
     r"\b(must\s+agree|ways?\s+back|ways?\s+out|go(?:es|ing)?\s+forward|(?<!data-)airlock|whoever|put\s+right|not\s+well"
-    r"|takes?\s+it\s+back|by\s+(?:itself|themselves))\b",
+    r"|takes?\s+it\s+back|by\s+(?:itself|themselves)|somebody|nobody|everybody|anybody|anew|deeds?|ladders?|rungs?"
+    r"|seats?|debts?|loudness|occupanc(?:y|ies)|counterparts?|mails|by\s+hand|at\s+once|under\s+way|puts?\s+back"
+    r"|standing\s+agreements?|agreed\s+beforehand|told\s+afterwards|second\s+factor|incident\s+lead|short\s+name"
+    r"|outside\s+probe|limit\s+broken|ready\s+texts?|gives\s+up|on\s+paper|working\s+alone|living\s+message"
+    r"|lost\s+for\s+good|false\s+alarms?|first\s+steps)\b",
     re.IGNORECASE,
 )
 COMMENT_OR_VARIABLE_RE = re.compile(r"\{%\s*comment.*?endcomment\s*%\}|\{#.*?#\}|\{\{.*?\}\}", re.DOTALL)
 TAG_RE = re.compile(r"\{%(.*?)%\}", re.DOTALL)
 QUOTED_TEXT_RE = re.compile(r'"([^"]* [^"]*)"')  # text passed to a tag
+HTML_TAG_RE = re.compile(r"<[^<>]*>")
+TEXT_ATTRIBUTE_RE = re.compile(r'\b(?:aria-label|alt|placeholder|title)="([^"]*)"')
+# Placeholders, code spans, and identifiers or paths joined by "_", "." or "/".
+PLACEHOLDER_OR_IDENTIFIER_RE = re.compile(r"\{[^{}]*\}|`[^`]*`|\w*[_/][\w./-]*|\w+(?:\.\w+)+")
+# SQL, GraphQL and regular expressions, which match other people's wording.
+CODE_LITERAL_RE = re.compile(r"\b(?:SELECT|UPDATE|INSERT|WHERE)\b|^(?:query|mutation)\b.*\{|\(\?:|\\b|\w\|\w")
+# Strings that keep an old term because they are stored, compared or an API field name, by file.
+EXEMPT_TEXT = {
+    "apps/approvals/rules/validation.py": "ladder:",
+    "apps/providers/adapters/gitlab/deployments.py": "under way",
+    "apps/providers/connections/allauth_adapters.py": "second factor",
+    "apps/providers/adapters/vercel/variable_restore.py": "Put back by the rollback portal",
+}
 # Migrations and simulators are not user-facing; imported documents keep their authors' wording.
 EXCLUDED_PATHS_RE = re.compile(r"/migrations/|/simulat|^apps/playbooks/documents/|^apps/demo/")
 
 
 def iter_user_facing_text() -> Iterator[tuple[str, str]]:
-    """Yield (location, text) for all user-facing text in templates and Python code."""
+    """Yield (location, text) for all user-facing text in templates, Python code and shipped playbooks."""
     for path in sorted((ROOT / "templates").rglob("*")):
         if path.suffix in {".html", ".txt"}:
             text = COMMENT_OR_VARIABLE_RE.sub(" ", path.read_text())
-            yield get_relative_path(path), TAG_RE.sub(lambda tag: " ".join(QUOTED_TEXT_RE.findall(tag[1])), text)
+            text = TAG_RE.sub(lambda tag: " ".join(["", *QUOTED_TEXT_RE.findall(tag[1]), ""]), text)
+            text = HTML_TAG_RE.sub(lambda tag: " ".join(["", *TEXT_ATTRIBUTE_RE.findall(tag[0]), ""]), text)
+            yield get_relative_path(path), text
+    for path in sorted((ROOT / "playbooks").glob("*.yaml")):
+        for field, text in iter_strings(yaml.safe_load(path.read_text())):
+            if " " in text.strip():
+                yield f"{get_relative_path(path)}:{field}", text
     for name, tree in parse_modules().items():
-        if name.startswith(("apps/", "rollback_portal/sdk/")) and not EXCLUDED_PATHS_RE.search(name):
+        if name.startswith(("apps/", "rollback_portal/")) and not EXCLUDED_PATHS_RE.search(name):
             yield from ((f"{name}:{line}", text) for line, text in _iter_message_literals(tree))
 
 
@@ -37,20 +64,36 @@ def _iter_message_literals(tree: ast.Module) -> Iterator[tuple[int, str]]:
     for node in list_nodes(tree):
         if not isinstance(node, ast.Constant) or id(node) in docstring_ids:
             continue
-        if isinstance(node.value, str) and " " in node.value.strip():
+        if isinstance(node.value, str) and " " in node.value.strip() and not CODE_LITERAL_RE.search(node.value):
             yield node.lineno, node.value
 
 
-def test_templates_apps_and_sdk_are_scanned() -> None:
+def find_deprecated_terms(text: str) -> list[str]:
+    return DEPRECATED_TERMS_RE.findall(PLACEHOLDER_OR_IDENTIFIER_RE.sub("…", text))
+
+
+@pytest.mark.parametrize(
+    ("text", "terms"),
+    [
+        ("Nobody took the seat.", ["Nobody", "seat"]),
+        ("Restore it by\nhand.", ["by\nhand"]),
+        ("Permissions: {deeds}. See `ladder`, nobody_agrees, debt.created and /debts.", []),
+    ],
+)
+def test_terms_are_found_in_prose_only(text: str, terms: list[str]) -> None:
+    assert find_deprecated_terms(text) == terms
+
+
+def test_templates_code_and_playbooks_are_scanned() -> None:
     locations = [location for location, _ in iter_user_facing_text()]
-    for prefix in ("templates/", "apps/rollbacks/", "apps/providers/adapters/", "rollback_portal/sdk/"):
+    for prefix in ("templates/", "apps/", "rollback_portal/sdk/", "rollback_portal/backup.py", "playbooks/"):
         assert any(location.startswith(prefix) for location in locations), prefix
 
 
 def test_user_facing_text_has_no_deprecated_terms() -> None:
     violations = [
-        f"{location}: {match[0]}"
+        f"{location}: {term}"
         for location, text in iter_user_facing_text()
-        for match in DEPRECATED_TERMS_RE.finditer(text)
+        for term in find_deprecated_terms(text.removeprefix(EXEMPT_TEXT.get(location.partition(":")[0], "")))
     ]
     assert violations == []
