@@ -50,11 +50,11 @@ class ServiceScopePicker(ServicePicker):
     """Services as scopes that include all their environments."""
 
     value_field = "pk"
-    name_fields = (("name",), ("slug",), (Value("all of"), "name"))
+    name_fields = (("name",), ("slug",), ("name", Value("(all environments)")))
 
     def get_text(self, row: Service) -> str:
         """Return a label that distinguishes the whole service from one of its environments."""
-        return f"All of {row.name}"
+        return f"{row.name} (all environments)"
 
 
 class ReleasePicker(QuerySetPicker):

@@ -54,7 +54,9 @@ def clean_name(value: str, field: str, *, limit: int) -> str:
 def clean_slug(value: str, field: str, *, limit: int = 60) -> str:
     """Return a URL-safe slug that is not reserved. Raises InvalidInputError."""
     value = clean_text(value, field, limit=limit)
-    if not _SLUG_RE.match(value) or value in RESERVED_SLUGS:
+    if value in RESERVED_SLUGS:
+        raise InvalidInputError(f"“{value}” is reserved. Choose a different value for “{field}”.", field=field)
+    if not _SLUG_RE.match(value):
         raise InvalidInputError(
             f"“{field}” must contain only lowercase letters, digits, “-” and “_”, and start with a letter or digit.",
             field=field,

@@ -76,7 +76,7 @@ def evaluate_measurement(
     """
     requested_seconds = float(parameters["window_minutes"]) * 60
     actual_seconds = window_seconds if window_seconds is not None else requested_seconds
-    window_text = f"over {actual_seconds / 60:g}m"
+    window_text = f"over {actual_seconds / 60:g} min"
     if value is None:
         return unknown_result(f"{check.title}: no data {window_text}.")
     thresholds = [("below", parameters.get("below")), ("above", parameters.get("above"))]

@@ -151,7 +151,7 @@ def test_finished_run_is_anchored_and_verifiable_offline(
     script = [sys.executable, "-I", "-S", ROOT / "bin" / "verify-audit-log"]
     arguments = [export_file, "--anchors", anchor_file, "--public-key", public_key.strip(), "--all"]
     output = subprocess.run([*script, *arguments], capture_output=True, text=True, check=True, timeout=600).stdout
-    assert output.startswith("WHOLE"), output
+    assert output.startswith("OK "), output
     assert re.search(r"[1-9]\d* anchors? verified", output), output
 
 

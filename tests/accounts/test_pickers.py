@@ -78,7 +78,8 @@ def test_scope_name_resolves_in_any_spelling(ada: Person, shops: list[Any]) -> N
         assert build_form(ada, where=[query]).fields["where"].clean([str(query)]) == shops[7]
     scope_picker = get_picker("places", ada)
     service_scopes = (
-        scope_picker.resolve_instance(query) for query in ("shop 7", "all of Shop 7", f"service:{shops[7].service_id}")
+        scope_picker.resolve_instance(query)
+        for query in ("shop 7", "Shop 7 (all environments)", f"service:{shops[7].service_id}")
     )
     assert set(service_scopes) == {shops[7].service}
 
@@ -162,7 +163,7 @@ def test_pickers_exclude_hidden_objects(
     nell = PersonFactory(organisation=team, roles=["crew"])
     nell = Person.objects.select_related("user", "organisation").get(pk=nell.pk)
     for name in ("environments", "places", "places-to-freeze", "services", "releases", "practice-places"):
-        for person, visible in ((mallory, set()), (nell, {"Shop 3", "All of Shop 3", "Shop 3 production"})):
+        for person, visible in ((mallory, set()), (nell, {"Shop 3", "Shop 3 (all environments)", "Shop 3 production"})):
             choices = get_picker(name, person, shops[0].pk if name == "releases" else "").search("shop")
             assert {choice.text for choice in choices} <= visible, name
     assert not build_form(nell, where=[shops[0].pk]).is_valid()

@@ -123,7 +123,7 @@ def test_concurrent_edits_merge_across_sections_and_conflict_within_one(
     # A stale edit to the same section conflicts, and succeeds when resubmitted.
     conflict = rae_client.post(f"{SECTIONS_URL}/about/", build_post_data(stale_form, owner="Rae"))
     assert conflict.status_code == 409
-    assert "Owner changed from Ada to Rae" in conflict.content.decode()
+    assert "<b>Owner changed</b> from Ada to Rae" in conflict.content.decode()
     assert rae_client.post(f"{SECTIONS_URL}/about/", build_post_data(conflict.context["form"])).status_code == 302
     definition = parse(Revision.objects.get(number=2).content)
     assert (definition.rto_minutes, definition.owner) == (60, "Rae")

@@ -110,7 +110,7 @@ def test_page_runs_check_and_shows_result(team: Organisation, connection: Connec
     vendor.rate = 7.5
     response = client.post(f"{url}examinations/", RATE_FORM_DATA)
     assert response.status_code == 200
-    assert "7.5% over 5m (1200 samples); expected below 1%." in response.content.decode()
+    assert "7.5% over 5 min (1200 samples); expected below 1%." in response.content.decode()
     response = client.post(f"{url}examinations/", {**RATE_FORM_DATA, "loss_share-window_minutes": "1"})
     assert response.status_code == 422
     assert "requires a window of at least 5 minutes" in response.content.decode()

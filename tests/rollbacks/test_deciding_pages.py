@@ -78,7 +78,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert reminders.filter(person=None).count() == 1, "one channel message, in addition to the direct messages"
     page = browser.get(path).content.decode()
     assert "· reminded <" in page
-    assert "Sending a reminder to Founder via " in page
+    assert "Sending a reminder to Founder: " in page
     # The limit applies to the whole request, not to each slot.
     assert browser.post(reminders_url, {"seat": "2"}).status_code == 429
     delivery.deliver_due()

@@ -63,7 +63,7 @@ def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = PLAYBOOK.replace('cache.delete_prefix, with: {prefix: "share:"}', "database.restore, with: {}")
     draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
-    assert "requires a database connection" in dry_run.simulate(draft, scenario.incident, by=author).error
+    assert "connection with the database role" in dry_run.simulate(draft, scenario.incident, by=author).error
 
 
 def test_dry_run_reports_invalid_input_default(scenario: Any) -> None:

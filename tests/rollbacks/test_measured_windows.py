@@ -37,8 +37,8 @@ def examine_error_rate(vendor: FakeVendor, minutes_ago: float, **parameters: Any
         # The stub's metric has a resolution of 5 minutes.
         (0.5, None, "Not enough data yet"),
         (4.9, None, "Not enough data yet"),
-        (7.5, True, "over 7m"),
-        (60, True, "over 20m"),
+        (7.5, True, "over 7 min"),
+        (60, True, "over 20 min"),
     ],
 )
 def test_window_starts_after_change_and_is_inconclusive_until_long_enough(

@@ -72,7 +72,7 @@ def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor
     assert rollback.state == "succeeded"
     step = rollback.steps.get()
     # The stub vendor reports 0.2% from 1,200 samples by default.
-    assert step.message == "Share of failed requests: 0.2% over 5m (1200 samples); expected below 1%."
+    assert step.message == "Share of failed requests: 0.2% over 5 min (1200 samples); expected below 1%."
     assert step.proof == [{"mark": "done", "text": step.message}]
     assert any("Foreign: Share of failed requests" in text for text in LogLine.objects.values_list("text", flat=True))
     assert "Foreign" in browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
@@ -84,7 +84,7 @@ def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) 
     assert rollback.state == "failed"
     step = rollback.steps.get()
     assert step.state == "failed"
-    assert "7.5% over 5m" in step.message
+    assert "7.5% over 5 min" in step.message
     assert step.proof[0]["mark"] == "failed"
     assert len(vendor.requested_paths) == 2, "polled only at the start and at the timeout"
     assert step.started_at
@@ -110,7 +110,7 @@ def test_missing_data_is_not_treated_as_healthy(scenario: Any, vendor: FakeVendo
     vendor.rate = None
     rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "failed"
-    assert "no data over 5m" in rollback.steps.get().message
+    assert "no data over 5 min" in rollback.steps.get().message
 
 
 def test_diagnosis_evaluates_check(scenario: Any, vendor: FakeVendor) -> None:

@@ -59,7 +59,7 @@ def test_intact_export_verifies(full_export: Path, settings: Any) -> None:
         full_export, "--anchors", settings.ANCHOR_FILE, "--public-key", signatures.get_active_key().public
     )
     assert exit_code == 0, output
-    assert "WHOLE" in output
+    assert output.startswith("OK ")
     assert "1 anchor verified" in output
     assert "cryptography package is not installed" in output
     exit_code, output = verify_record(full_export)

@@ -150,7 +150,7 @@ def test_run_page_works_without_javascript(open_gallery_page: OpenPage) -> None:
     expect(page.get_by_text("1 min later than planned")).to_be_visible()
     expect(page.locator(".live")).to_be_hidden()
     page.get_by_role("button", name="Cancel rollback…").click()
-    expect(page.get_by_role("dialog", name="Cancel the rollback?")).to_be_visible()
+    expect(page.get_by_role("dialog", name="Cancel this rollback?")).to_be_visible()
     expect(page.get_by_role("button", name="Keep running")).to_be_focused()
 
 

@@ -27,7 +27,7 @@ CSV_COLUMNS = (
     *("name", "email", "roles", "rights", "rights_in_places"),
     *("last_sign_in", "second_factors", "tokens", "oldest_token", "remarks"),
 )
-# These labels are part of the access list digest: see `compute_digest`.
+# Do not reword: these are the API values of `second_factors` and part of the digest (see `compute_digest`).
 FACTOR_LABELS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBAUTHN: "passkey"}
 
 

@@ -23,7 +23,6 @@ from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle, reminders
 from apps.approvals.requests.queries import list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
-from apps.approvals.rules.slots import join_names
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import InvalidInputError
 
@@ -138,7 +137,7 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     slot_position = int(raw_position) if raw_position else None
     missing_roles = reminders.remind(approval_request, by=request.person, slot_position=slot_position)
     if channels := reminders.list_channels(approval_request, slot_position):
-        messages.info(request, f"Sending a reminder to {missing_roles} via {join_names(channels, 'and')}.")
+        messages.info(request, f"Sending a reminder to {missing_roles}: {'; '.join(channels)}.")
     else:
         warning = reminders.find_unreachable(approval_request)
         advice = warning.text if warning else f"Call {missing_roles}."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -25,6 +26,8 @@ from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.findings import ERROR
 from apps.playbooks.linter.times import get_timeout_seconds, get_typical_seconds
 from rollback_portal.sdk.contract import Risk
+
+CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased|decreased)) (?=from )")
 
 
 def build_step_rows(definition: Definition, role_names: Mapping[str, str] | None = None) -> list[dict[str, Any]]:
@@ -209,8 +212,9 @@ def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
     """Split change descriptions into a bold subject and its detail, for `parts/_difference`."""
     rows = []
     for sentence in changes:
-        fact, colon, text = sentence.partition(": ")
-        rows.append({"fact": fact + colon.strip(), "text": text} if colon else {"fact": sentence, "text": ""})
+        # Split at the first separator, because the values after it may contain either.
+        fact, *detail = CHANGE_SEPARATOR_RE.split(sentence, maxsplit=1)
+        rows.append({"fact": fact, "text": "".join(detail)})
     return rows
 
 

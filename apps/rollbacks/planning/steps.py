@@ -181,7 +181,7 @@ def _plan_action(
     action = next((candidate for candidate in provider.actions if candidate.name == step.action), None)
     if action is None or not provider.offers(step.role, action):
         raise InvalidInputError(
-            f"Step {position}: {provider.name} does not support “{step.action}” as a {step.role} connection. "
+            f"Step {position}: {provider.name} does not support “{step.action}” in the {step.role} role. "
             "Select another playbook or connection.",
             field="playbook",
         )
@@ -244,8 +244,8 @@ def require_connection(environment: Environment, role: str, position: int) -> Co
     binding = environment.connections.filter(role=role).select_related("connection").first()
     if binding is None:
         raise InvalidInputError(
-            f"Step {position} requires a {role} connection, but {environment} has none. Add a connection or "
-            "select another playbook.",
+            f"Step {position} requires a connection with the {role} role, but {environment} has none. "
+            "Add a connection or select another playbook.",
             field="playbook",
         )
     return binding.connection

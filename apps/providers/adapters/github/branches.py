@@ -38,7 +38,8 @@ def _observe_branch_from_source(
         return Observation(ObservedState.OTHER, summary, {"branch": "absent", "source": source_sha})
     comparison = refs.compare(access, source_sha, head_sha)
     if comparison.status in ("identical", "ahead"):
-        ahead_note = f", plus {comparison.ahead} newer commits" if comparison.ahead else ""
+        noun = "commit" if comparison.ahead == 1 else "commits"
+        ahead_note = f", plus {comparison.ahead} newer {noun}" if comparison.ahead else ""
         return Observation(
             ObservedState.DESIRED,
             f"{branch} is based on {source} ({source_sha[:7]}){ahead_note}.",

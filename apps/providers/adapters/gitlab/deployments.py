@@ -131,6 +131,7 @@ def _observe_rollback(access: ConnectionConfig, call: ActionCall, attempt: Attem
     if sha == target_sha and status in IN_PROGRESS_STATUSES:
         approval_note = " The deployment is waiting for approval in GitLab." if status == "blocked" else ""
         message = f"{sha[:7]} is being deployed to {environment}.{approval_note}"
+        # Do not reword "under way": stored baselines are compared with this value to detect drift.
         return Observation(ObservedState.OTHER, message, {"deployed": "under way"}, in_progress=True)
     has_failed = dig(deployments, 0, "sha") == target_sha and dig(deployments, 0, "status") in (
         "failed",

@@ -13,9 +13,9 @@ from rollback_portal.sdk.outcomes import dig
 
 DATA_BY_KIND = {
     "PersistentVolumeClaim": "the data on its volume",
-    "PersistentVolume": "the data on it",
-    "VolumeSnapshot": "the data in it",
-    "VolumeSnapshotContent": "the data in it",
+    "PersistentVolume": "its data",
+    "VolumeSnapshot": "its data",
+    "VolumeSnapshotContent": "its data",
     "Namespace": "everything in it, including volumes",
     "CustomResourceDefinition": "every object of that kind",
 }
@@ -54,7 +54,7 @@ def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Re
         caveat = " Its operator may also delete associated data." if _is_custom_resource(item) else ""
         findings.append(("warning", f"This step deletes {identifier}, which is not in the target revision.{caveat}"))
         if data := _data_in(live_object):
-            losses.append(f"{identifier} is deleted. Expect to lose {data}.")
+            losses.append(f"{identifier} will be deleted, along with {data}.")
     # An undo has no data loss confirmation, so it must not delete anything that may hold data.
     undo_deletes = [
         cluster.identifier(item)

@@ -43,7 +43,7 @@ ANNOTATION = Action(
     settle_seconds=1,
 )
 CHECKS = {
-    Check("active_users", "Active users", (), "people", 60): measurements.measure_active_users,
+    Check("active_users", "Active users", (), "users", 60): measurements.measure_active_users,
     Check(
         "events", "Events", (Parameter("event", "Event", help="The event name."),), "events", 60
     ): measurements.measure_event_count,

@@ -21,7 +21,7 @@ from rollback_portal.sdk.contract import Parameter
 MAX_TEXT_LENGTH = 40_000  # Slack truncates longer text
 MAX_SECTION_LENGTH = 3000
 MAX_TITLE_LENGTH, MAX_FACT_LENGTH, MAX_FACTS, MAX_LINK_LENGTH = 150, 2000, 10, 3000
-OPEN_BUTTON_LABEL = "Open in the portal"
+OPEN_BUTTON_LABEL = "Open in Rollback Portal"
 USER_ID_RE = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
 GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")
 RICH_MESSAGE_PARAMETERS = (

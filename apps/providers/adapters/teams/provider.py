@@ -36,7 +36,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, sanitise_text
 
-OPEN_BUTTON_LABEL = "Open in the portal"
+OPEN_BUTTON_LABEL = "Open in Rollback Portal"
 CHANNEL = Parameter(
     "channel",
     "Channel",

@@ -148,9 +148,12 @@ def _check_rollback_targets(access: ConnectionConfig, live_id: str) -> list[Find
         return [Finding("warning", f"{error} Rollback targets must be specified by ID.", "deployments")]
     if not candidates:
         return [Finding("warning", "No earlier production deployment is available to roll back to.", "deployments")]
-    results = [
-        Finding("ok", f"{len(candidates)} earlier deployments are available as rollback targets.", "deployments")
-    ]
+    summary = (
+        "1 earlier deployment is available as a rollback target."
+        if len(candidates) == 1
+        else f"{len(candidates)} earlier deployments are available as rollback targets."
+    )
+    results = [Finding("ok", summary, "deployments")]
     warning_cutoff, latest = time.time() + EXPIRY_WARNING_DAYS * DAY_SECONDS, candidates[0]
     if latest.expires_at and latest.expires_at.timestamp() < warning_cutoff:
         text = f"The latest rollback target, {latest.reference}, will be deleted on {latest.expires_at:%Y-%m-%d}. "
@@ -180,10 +183,12 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
             Finding("warning", f"{error} Environment variable changes cannot be detected or restored.", "variables")
         ]
     sensitive_names = [variable.name for variable in project_variables if not variable.readable]
-    text = f"{len(project_variables)} production environment variables are readable."
+    noun = "variable" if len(project_variables) == 1 else "variables"
+    verb = "is" if len(sensitive_names or project_variables) == 1 else "are"
+    text = f"{len(project_variables)} production environment {noun} {verb} readable."
     if sensitive_names:
         text = (
-            f"{len(sensitive_names)} of {len(project_variables)} environment variables are sensitive and can "
+            f"{len(sensitive_names)} of {len(project_variables)} environment {noun} {verb} sensitive and can "
             "only be restored manually."
         )
     results = [Finding("ok", text, "variables")]
