@@ -68,7 +68,7 @@ def test_decision_is_independent_of_rule_order(candidates: list[RuleCandidate], 
 
 
 @pytest.mark.parametrize(
-    ("others", "all_of", "name"),
+    ("others", "all_of", "winner_name"),
     [
         (
             [RuleCandidate("Release", {"all_of": ["founder", "lead"]}, is_subject_policy=True)],
