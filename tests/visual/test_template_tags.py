@@ -136,7 +136,7 @@ def test_unknown_state_uses_fallback_icon_and_its_name() -> None:
 
 
 def test_time_bar_shows_elapsed_and_typical_relative_to_limit() -> None:
-    html = bars.time_bar("verifying", used=150, usual=120, limit=300)
+    html = bars.time_bar("verifying", elapsed=150, typical=120, timeout=300)
     assert 'class="fill" y="2" width="50.0%"' in html
     assert 'class="tick" x="40.0%"' in html
     assert ' style="' not in html

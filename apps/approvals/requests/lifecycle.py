@@ -140,9 +140,8 @@ def request_approval(
     )
     _create_slots(approval_request, slot_roles, now)
     _record_requested_event(approval_request, by=by or requester, incident=incident)
-    _schedule_follow_ups(
-        approval_request, now, escalation_policy if slot_roles else (), acknowledgement_roles, acknowledgement_minutes
-    )
+    levels = escalation_policy if slot_roles else ()
+    _schedule_follow_ups(approval_request, now, levels, acknowledgement_roles, acknowledgement_minutes)
     return approval_request
 
 

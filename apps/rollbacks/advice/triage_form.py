@@ -97,7 +97,7 @@ class TriageForm(forms.Form):
 
 
 def get_declaration_context(organisation_id: UUID, params: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the context of `_suggested_severity.html` for an incident being declared: the form and the assessed severity."""
+    """Return the context of `_suggested_severity.html` for a new incident: the form and the assessed severity."""
     matrix = get_decision_matrix(organisation_id)
     form = TriageForm(params, matrix=matrix, defaults=Symptoms())
     return {"form": form, "assessment": assess(matrix, form.answers) if form.is_bound else Assessment()}
