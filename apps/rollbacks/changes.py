@@ -129,7 +129,7 @@ def _get_change(step: Step, planned: StepSpec) -> Change:
     elif ambiguous or (applied and step.applied_at):  # every request was accepted, but verification did not pass
         effect = Effect.UNKNOWN
     else:
-        effect = Effect.PARTIAL if applied else Effect.UNCHANGED
+        effect = Effect.PARTIAL if applied or any(attempt.is_partial for attempt in attempts) else Effect.UNCHANGED
     return Change(step.position, step.name, effect, tuple(sorted(filter(None, applied | ambiguous))))
 
 

@@ -139,7 +139,7 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
     if any(attempt.state == AttemptState.CONFLICT and attempt.part not in applied_parts for attempt in attempts):
         return "unclear"
-    return "partly" if applied_parts else "not_applied"
+    return "partly" if applied_parts or any(attempt.is_partial for attempt in attempts) else "not_applied"
 
 
 NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
@@ -211,4 +211,8 @@ def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
         if attempt.state in APPLIED_STATES
         else ATTEMPT_DISPLAY_STATES.get(AttemptState(attempt.state), "unknown")
     )
-    return {"state": state, "fact": part, "text": attempt.message}
+    return {
+        "state": state,
+        "fact": part,
+        "text": attempt.verdict if attempt.verdict and state == "passed" else attempt.message,
+    }

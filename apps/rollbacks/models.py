@@ -169,6 +169,7 @@ class Step(OrganisationRow):
     applied_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
     message = models.TextField(blank=True)
+    cause = models.JSONField(null=True)  # the provider error that stopped it or its undo; see causes.py
     indicators = models.JSONField(default=dict, db_column="lamps")  # requested, accepted, serving: {state, text, at}
     proof = models.JSONField(default=list)  # [{mark, text}]
     baseline = models.JSONField(default=dict)
@@ -254,7 +255,9 @@ class Attempt(FrequentRow):
     sent_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
     status = models.PositiveSmallIntegerField(null=True)
-    message = models.TextField(blank=True)
+    message = models.TextField(blank=True)  # describes the provider's response
+    cause = models.JSONField(null=True)  # null if it was accepted; see causes.py
+    verdict = models.TextField(blank=True, default="", db_default="")  # what reconciliation concluded
     retryable = models.BooleanField(default=False)
     needs_operator = models.BooleanField(default=False)
     retry_at = models.DateTimeField(null=True)
@@ -275,6 +278,11 @@ class Attempt(FrequentRow):
                 name="one_effect",
             ),
         ]
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the call changed something before it failed."""
+        return bool(self.evidence.get("partial"))
 
 
 class AttemptEvidence(OrganisationRow):

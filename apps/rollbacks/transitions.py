@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.models import Attempt, FollowUpStage, Rollback, Step
 from apps.rollbacks.states import (
     ATTEMPT_TRANSITIONS,
@@ -19,6 +20,7 @@ from apps.timeline.exceptions import ApplicationError
 STEP_TRANSITION_FIELDS = (
     "state",
     "message",
+    "cause",
     "started_at",
     "applied_at",
     "finished_at",
@@ -28,6 +30,7 @@ STEP_TRANSITION_FIELDS = (
 )
 ATTEMPT_TRANSITION_FIELDS = (
     "state", "message", "finished_at", "sent_at", "status", "retryable", "needs_operator", "retry_at", "evidence",
+    "cause", "verdict",
 )  # fmt: skip
 
 
@@ -45,7 +48,7 @@ def transition_run(rollback: Rollback, state: str, *, reason: str = "") -> None:
     update(rollback, ("state", "reason", "finished_at"))
 
 
-def transition_step(step: Step, state: str, *, message: str = "") -> None:
+def transition_step(step: Step, state: str, *, message: str = "", cause: Cause | None = None) -> None:
     """Move the step to `state`. Raises `ApplicationError` if the transition is not allowed."""
     if state not in STEP_TRANSITIONS[step.state]:
         raise ApplicationError(
@@ -54,6 +57,7 @@ def transition_step(step: Step, state: str, *, message: str = "") -> None:
     now = database_now()
     step.state = state
     step.message = message
+    step.cause = cause
     if state == "running" and step.started_at is None:
         step.started_at = now
     if state == "verifying":

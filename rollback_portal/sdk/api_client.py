@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 import stamina
 
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import (
     Limits,
     NotSentError,
@@ -171,7 +171,8 @@ class ApiClient:
         detail = f" Response: “{error_text}”." if error_text else ""
         is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
         return (AccessDeniedError if is_permanent else ProviderError)(
-            f"{subject} could not be read: {response.name} returned {response.status}.{detail}{advice}"
+            f"{subject} could not be read: {response.name} returned {response.status}.{detail}{advice}",
+            cause=ErrorCause.from_status(response.status, error_text),
         )
 
 
@@ -180,7 +181,8 @@ def require_credential(access: ConnectionConfig, name: str, provider: str) -> st
     value = access.credentials.get(name)
     if not isinstance(value, str) or not value.strip():
         raise NotSentError(
-            f"The {provider} connection is missing “{name}”. Nothing was sent. Add it in the connection settings."
+            f"The {provider} connection is missing “{name}”. Nothing was sent. Add it in the connection settings.",
+            cause=ErrorCause(ErrorCategory.CREDENTIALS),
         )
     return value.strip()
 

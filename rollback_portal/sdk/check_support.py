@@ -11,7 +11,15 @@ from typing import Any
 
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Provider
 from rollback_portal.sdk.declarations import Check
-from rollback_portal.sdk.results import CheckResult, Observation, ObservedState, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.results import (
+    CheckResult,
+    ErrorCause,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
 
 logger = logging.getLogger(__name__)
 
@@ -38,7 +46,7 @@ def always_returns_check_result(examine: Callable[..., CheckResult]) -> Callable
         try:
             return examine(provider, access, call)
         except ProviderError as error:
-            return unknown_result(str(error))
+            return unknown_result(str(error), error.cause)
         except Exception as error:
             logger.exception("%s: internal error in check %s", provider.slug, call.action)
             return unknown_result(f"Could not process the response from {provider.name} ({type(error).__name__}).")
@@ -46,9 +54,9 @@ def always_returns_check_result(examine: Callable[..., CheckResult]) -> Callable
     return wrapper
 
 
-def unknown_result(message: str) -> CheckResult:
+def unknown_result(message: str, cause: ErrorCause | None = None) -> CheckResult:
     """Return the result of a check that could not be evaluated."""
-    return CheckResult(None, message, (("unknown", message),))
+    return CheckResult(None, message, (("unknown", message),), cause=cause)
 
 
 def parse_finite(value: Any) -> float | None:

@@ -28,6 +28,8 @@ from rollback_portal.sdk.declarations import (
 from rollback_portal.sdk.results import (
     CheckResult,
     DestructivePreview,
+    ErrorCategory,
+    ErrorCause,
     Finding,
     Observation,
     ObservedState,
@@ -49,6 +51,8 @@ __all__ = [
     "CheckResult",
     "ConnectionConfig",
     "DestructivePreview",
+    "ErrorCategory",
+    "ErrorCause",
     "Field",
     "Finding",
     "IdempotencyClass",
@@ -245,7 +249,7 @@ class Provider(ABC):
         observation = self.observe(access, call, attempt)
         if observation.seen is ObservedState.DESIRED:
             return Verification(VerificationStatus.SATISFIED, observation.summary)
-        return Verification(VerificationStatus.NOT_YET, observation.summary)
+        return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
 
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
         """Run the check named by `call.action`. Read-only and never raises. Providers with `checks` override this."""

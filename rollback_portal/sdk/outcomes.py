@@ -10,12 +10,22 @@ import logging
 import re
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any
 
-from rollback_portal.sdk.contract import Observation, ObservedState, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import (
+    ErrorCategory,
+    ErrorCause,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, Response, ResponseLostError
+from rollback_portal.sdk.results import CATEGORY_BY_STATUS, FIXABLE_CATEGORIES
 
 logger = logging.getLogger(__name__)
 
@@ -69,19 +79,33 @@ def get_retry_delay(response: Response) -> float | None:
 
 def not_sent_outcome(error: NotSentError) -> Outcome:
     """Return the outcome for a request of which no byte was sent."""
-    return Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True)
+    return Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True, cause=error.cause)
 
 
 def response_lost_outcome(error: ResponseLostError | InvalidResponseError) -> Outcome:
     """Return the ambiguous outcome for a response that was incomplete or unparseable."""
-    return Outcome(OutcomeKind.AMBIGUOUS, f"{error} {UNKNOWN_EFFECT_MESSAGE}", retryable=True)
-
-
-def rejected_outcome(message: str, *, needs_operator: bool = False, response: Response | None = None) -> Outcome:
-    """Return the outcome for a definitive rejection: nothing changed, and retrying will not help."""
+    category = ErrorCategory.NO_RESPONSE if isinstance(error, ResponseLostError) else ErrorCategory.UNEXPECTED_RESPONSE
     return Outcome(
-        OutcomeKind.REJECTED, message, status=response.status if response else None, needs_operator=needs_operator
+        OutcomeKind.AMBIGUOUS, f"{error} {UNKNOWN_EFFECT_MESSAGE}", retryable=True, cause=ErrorCause(category)
     )
+
+
+def rejected_outcome(
+    message: str,
+    *,
+    needs_operator: bool = False,
+    response: Response | None = None,
+    error_text: str = "",
+    category: ErrorCategory | None = None,
+) -> Outcome:
+    """Return the outcome for a definitive rejection: nothing changed, and an automatic retry will not help.
+
+    `error_text` is the provider's redacted error text. Pass `category` if the status code does not imply it.
+    """
+    status = response.status if response else None
+    category = category or CATEGORY_BY_STATUS.get(status or 0, ErrorCategory.REJECTED)
+    cause = ErrorCause(category, status, error_text)
+    return Outcome(OutcomeKind.REJECTED, message, status=status, needs_operator=needs_operator, cause=cause)
 
 
 def retry_later_outcome(message: str, response: Response, default_delay: float | None = None) -> Outcome:
@@ -115,6 +139,11 @@ def classify_error_response(
     `operation` completes "the request to …". `error_text` is the provider's error text, already redacted. `unchanged`
     states what a rejection left untouched; a step that sends several requests must narrow it to this request.
     """
+    outcome = _classify_status(response, operation, error_text, unchanged)
+    return replace(outcome, cause=ErrorCause.from_status(response.status, error_text))
+
+
+def _classify_status(response: Response, operation: str, error_text: str, unchanged: str) -> Outcome:
     detail = f" Response: “{error_text}”." if error_text else ""
     summary = (
         f"{response.name} returned {response.status} {_get_status_phrase(response.status)} for the request to "
@@ -131,6 +160,22 @@ def classify_error_response(
     if 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES:
         return rejected_outcome(f"{summary} {unchanged}.", response=response)
     return ambiguous_outcome(f"{summary} {UNKNOWN_EFFECT_MESSAGE}", response)
+
+
+def get_cause(outcome: Outcome) -> ErrorCause | None:
+    """Return why a call did not succeed, or None if it did. Infers the cause if the adapter gave none."""
+    if outcome.kind is OutcomeKind.SUCCEEDED:
+        return None
+    if outcome.cause:
+        return outcome.cause
+    if outcome.kind is OutcomeKind.NOT_SENT:
+        return ErrorCause(ErrorCategory.UNREACHABLE)
+    if outcome.kind is OutcomeKind.AMBIGUOUS:
+        return ErrorCause.from_status(outcome.status) if outcome.status else ErrorCause(ErrorCategory.NO_RESPONSE)
+    category = CATEGORY_BY_STATUS.get(outcome.status or 0, ErrorCategory.REJECTED)
+    if outcome.kind is OutcomeKind.RETRY_LATER and category in FIXABLE_CATEGORIES:
+        category = ErrorCategory.RATE_LIMIT  # GitHub, for example, reports rate limits with 403
+    return ErrorCause(category, outcome.status)
 
 
 def sanitise_text(text: Any) -> str:
@@ -172,7 +217,7 @@ def capture_outcome(provider: Any, operation: str, send: Callable[[], Outcome]) 
     except (ResponseLostError, InvalidResponseError) as error:
         return response_lost_outcome(error)
     except ProviderError as error:
-        return rejected_outcome(f"{error} Nothing was sent.")
+        return Outcome(OutcomeKind.REJECTED, f"{error} Nothing was sent.", cause=error.cause)
     except Exception as error:
         logger.exception("%s: internal error while applying %s", provider.slug, operation)
         message = f"Internal error while calling {provider.name} ({type(error).__name__}). {UNKNOWN_EFFECT_MESSAGE}"
@@ -196,7 +241,7 @@ def capture_observation(provider: Any, operation: str, observe: Callable[[], Obs
     try:
         return observe()
     except ProviderError as error:
-        return Observation(ObservedState.UNREADABLE, str(error))
+        return Observation(ObservedState.UNREADABLE, str(error), cause=error.cause)
     except Exception as error:
         logger.exception("%s: internal error while observing %s", provider.slug, operation)
         message = f"Could not process the response from {provider.name} ({type(error).__name__})."

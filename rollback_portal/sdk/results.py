@@ -9,6 +9,52 @@ from enum import StrEnum
 from typing import Any
 
 
+class ErrorCategory(StrEnum):
+    """The kind of error that a provider call ended with."""
+
+    CREDENTIALS = "credentials"
+    PERMISSION = "permission"
+    QUOTA = "quota"
+    RATE_LIMIT = "rate_limit"
+    SERVER_ERROR = "server_error"
+    NO_RESPONSE = "no_response"
+    UNREACHABLE = "unreachable"
+    REJECTED = "rejected"
+    UNEXPECTED_RESPONSE = "unexpected_response"
+
+
+FIXABLE_CATEGORIES = frozenset({ErrorCategory.CREDENTIALS, ErrorCategory.PERMISSION, ErrorCategory.QUOTA})
+CATEGORY_BY_STATUS = {
+    401: ErrorCategory.CREDENTIALS,
+    402: ErrorCategory.QUOTA,
+    403: ErrorCategory.PERMISSION,
+    408: ErrorCategory.NO_RESPONSE,
+    429: ErrorCategory.RATE_LIMIT,
+}
+
+
+@dataclass(frozen=True)
+class ErrorCause:
+    """Why a call did not succeed. `provider_message` is the provider's own error text, already redacted."""
+
+    category: ErrorCategory
+    status: int | None = None
+    provider_message: str = ""
+
+    @classmethod
+    def from_status(cls, status: int, provider_message: str = "") -> ErrorCause:
+        """Categorise an HTTP response by its status code."""
+        if status >= 500:
+            return cls(ErrorCategory.SERVER_ERROR, status, provider_message)
+        default = ErrorCategory.REJECTED if status >= 300 else ErrorCategory.UNEXPECTED_RESPONSE
+        return cls(CATEGORY_BY_STATUS.get(status, default), status, provider_message)
+
+    @property
+    def is_fixable(self) -> bool:
+        """Whether an operator can remove the cause. A run then waits for them instead of failing."""
+        return self.category in FIXABLE_CATEGORIES
+
+
 class ObservedState(StrEnum):
     """How the observed state compares with the call's desired state."""
 
@@ -22,7 +68,8 @@ class Observation:
     """The provider's current state. `identity` holds only the facts whose change counts as drift.
 
     `readings` is for display. `in_progress` means that the provider is still applying the desired change. That is
-    neither the baseline nor drift, so poll again before deciding.
+    neither the baseline nor drift, so poll again before deciding. `cause` is the provider's error, if one made the
+    state unreadable.
     """
 
     seen: ObservedState
@@ -31,6 +78,7 @@ class Observation:
     readings: Mapping[str, Any] = field(default_factory=dict)
     as_of: datetime | None = None
     in_progress: bool = False
+    cause: ErrorCause | None = None
 
 
 class OutcomeKind(StrEnum):
@@ -45,7 +93,11 @@ class OutcomeKind(StrEnum):
 
 @dataclass(frozen=True)
 class Outcome:
-    """The result of one mutating call: a `kind` for the engine and a user-facing `message`."""
+    """The result of one mutating call: a `kind` for the engine and a user-facing `message`.
+
+    Without a `cause`, it is inferred from `kind` and `status`. `partial` means that an earlier request of the same call
+    changed something before this one failed.
+    """
 
     kind: OutcomeKind
     message: str
@@ -55,6 +107,8 @@ class Outcome:
     needs_operator: bool = False
     evidence: Mapping[str, Any] = field(default_factory=dict)
     external_url: str = ""
+    cause: ErrorCause | None = None
+    partial: bool = False
 
 
 class VerificationStatus(StrEnum):
@@ -69,13 +123,15 @@ class VerificationStatus(StrEnum):
 class Verification:
     """The result of verifying a call. `readings` are `(mark, text)` lines for display.
 
-    A mark is "done", "running" or "failed". `counts` holds row counts by name, if any were taken.
+    A mark is "done", "running" or "failed". `counts` holds row counts by name, if any were taken. `cause` is the
+    provider's error, if one prevented verification.
     """
 
     proof: VerificationStatus
     message: str
     readings: Sequence[tuple[str, str]] = ()
     counts: Mapping[str, int] = field(default_factory=dict)
+    cause: ErrorCause | None = None
 
 
 @dataclass(frozen=True)
@@ -97,7 +153,7 @@ class CheckResult:
 
     `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A metric check also sets `value`
     in the check's unit, the window actually covered, and the number of samples. A row count check sets `counts` by
-    name.
+    name. `cause` is the provider's error, if one made the result unknown.
     """
 
     holds: bool | None
@@ -108,6 +164,7 @@ class CheckResult:
     samples: int | None = None
     as_of: datetime | None = None
     counts: Mapping[str, int] = field(default_factory=dict)
+    cause: ErrorCause | None = None
 
 
 @dataclass(frozen=True)
@@ -142,3 +199,7 @@ class DestructivePreview:
 
 class ProviderError(Exception):
     """The only exception that an adapter's reads may raise. Its message is user-facing and contains no secrets."""
+
+    def __init__(self, *args: object, cause: ErrorCause | None = None) -> None:
+        super().__init__(*args)
+        self.cause = cause

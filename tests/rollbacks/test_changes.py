@@ -54,11 +54,11 @@ def loss_metric(scenario: Scenario) -> tuple[int, int]:
 
 @pytest.fixture
 def failed(scenario: Scenario) -> Rollback:
-    """A run that disabled two flags and then got a 403 from the hosting provider."""
+    """A run that disabled two flags and then got a 422 from the hosting provider."""
     scenario.bad.losses = ["New links stop working"]
     scenario.bad.save(update_fields=["losses"])
     run = start(scenario, FLAGS, DEPLOY, CACHE)
-    scenario.outside.inject_fault(kind="status", slug="vercel", status=403, times=9)
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     run = scenario.run(run)
     assert [step.state for step in run.steps.all()] == ["succeeded", "failed", "pending"]
     return run
@@ -68,7 +68,7 @@ def test_summaries_list_changes_without_quoting_provider_error(scenario: Scenari
     next_step = hooks.get_next_step(scenario.incident, None)
     for summary in (failed.reason, format_ended_message(failed), str(next_step)):
         assert failed.steps.get(position=2).message not in summary
-        assert all(word in summary for word in (*FLAG_NAMES, "403"))
+        assert all(word in summary for word in (*FLAG_NAMES, "422"))
     assert effects(failed) == {1: "changed", 2: "unchanged", 3: "unchanged"}
     assert FLAG_NAMES[0] in run_lines(as_json(failed))[-1]
 

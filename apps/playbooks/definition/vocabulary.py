@@ -14,6 +14,7 @@ class OnFailure(StrEnum):
     """What the run does when a step has failed permanently."""
 
     HALT = "halt"
+    ASK = "ask"
     CONTINUE = "continue"
     COMPENSATE = "compensate"
 

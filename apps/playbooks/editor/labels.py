@@ -140,7 +140,8 @@ def get_choice_label(choice: str) -> str:
 
 
 ON_FAILURE_LABELS = {
-    OnFailure.HALT: "Halt for a decision",
+    OnFailure.HALT: "Stop the run",
+    OnFailure.ASK: "Stop and ask",
     OnFailure.CONTINUE: "Continue",
     OnFailure.COMPENSATE: "Undo completed steps",
 }

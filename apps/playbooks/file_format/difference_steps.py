@@ -13,7 +13,8 @@ IndexPair = tuple[int | None, int | None]
 
 
 ON_FAILURE_DESCRIPTIONS = {
-    "halt": "“halt the run”",
+    "halt": "“stop the run”",
+    "ask": "“stop and ask”",
     "continue": "“continue”",
     "compensate": "“undo completed steps”",
 }

@@ -20,6 +20,7 @@ from apps.deployments.models import Deployment
 from apps.rollbacks import effects
 from apps.rollbacks.advice.fallback_playbook import as_json as fallback_as_json
 from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.causes import find_run_cause
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.effects import get_uninterruptible_notice
@@ -58,6 +59,7 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "kind": rollback.kind,
         "state": rollback.state,
         "reason": rollback.reason,
+        "cause": find_run_cause(rollback, steps),
         "plan_hash": rollback.plan_hash,
         "incident": str(rollback.incident_id),
         "service": rollback.service.slug,
@@ -130,6 +132,7 @@ def _serialize_step(step: Step) -> dict[str, Any]:
         "action": step.action,
         "state": step.state,
         "message": step.message,
+        "cause": step.cause,
         "support": get_support_url(step),
         "started_at": step.started_at,
         "finished_at": step.finished_at,
@@ -155,6 +158,9 @@ def _serialize_attempt(attempt: Attempt) -> dict[str, Any]:
         "state": attempt.state,
         "status": attempt.status,
         "message": attempt.message,
+        "cause": attempt.cause,
+        "verdict": attempt.verdict,
+        "partial": attempt.is_partial,
         "sent_at": attempt.sent_at,
         "finished_at": attempt.finished_at,
     }

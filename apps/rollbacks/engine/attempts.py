@@ -17,7 +17,8 @@ from uuid import UUID
 from django.conf import settings
 from django.db import DatabaseError, InterfaceError, OperationalError, connection
 
-from apps.rollbacks import events
+from apps.rollbacks import causes, events
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine.running_call import SendPermit, supervise_call
 from apps.rollbacks.engine.scheduler import get_backoff
 from apps.rollbacks.lease import spool
@@ -40,7 +41,16 @@ from apps.timeline.audit.batch import insert, update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
-from rollback_portal.sdk.contract import ActionCall, Observation, ObservedState, Outcome, OutcomeKind, Risk
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    IdempotencyClass,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    Risk,
+)
+from rollback_portal.sdk.outcomes import get_cause
 
 
 def get_destructive_blocker(leased_run: LeasedRun, position: int, part: str, journal: Journal) -> str:
@@ -82,6 +92,14 @@ class DriftError(Exception):
     """The provider's state differs from what the plan expects. The message is shown to users."""
 
 
+class BaselineDeniedError(Exception):
+    """The provider denied the read that precedes a change, for a reason that an operator can fix."""
+
+    def __init__(self, cause: Cause) -> None:
+        super().__init__(causes.describe_with_advice(cause))
+        self.cause = cause
+
+
 class CommitUnknownError(Exception):
     """The connection failed while committing the intent and Postgres is unreachable. Recovery uses the stored row."""
 
@@ -90,7 +108,8 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
     """Observe the provider, compare its state with the plan, and only then make the attempt.
 
     Raises `DriftError` if the state is neither the expected nor the desired one, or if a destructive step's
-    preconditions no longer hold. Also propagates errors from `send_attempt`.
+    preconditions no longer hold, and `BaselineDeniedError` if access to the state is denied. Also propagates
+    errors from `send_attempt`.
     """
     planned_step, journal = leased_run.planned_steps[position], Journal()
     observation = observe(leased_run, planned_step, part, "apply", journal)
@@ -98,6 +117,11 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
     if observation.seen is ObservedState.DESIRED:
         _record_already_satisfied(leased_run, position, part, observation.summary, journal)
         return
+    cause = leased_run.build_cause(position, observation.cause, "baseline")
+    if cause and causes.is_fixable(cause) and _requires_baseline(leased_run, planned_step, part):
+        with leased_run.fenced_if_unchanged():
+            leased_run.write_log_lines(journal, position)
+        raise BaselineDeniedError(cause)
     expected_identity = planned_step.get_expected_identity(part)
     if (
         expected_identity is not None
@@ -117,6 +141,21 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
             leased_run.write_log_lines(journal, position)
         raise DriftError(stop_reason)
     send_attempt(leased_run, position, part, "apply", observation, journal)
+
+
+def _requires_baseline(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
+    """Return True if the part must not be sent while access to its state is denied.
+
+    Some credentials may write but not read. If the state was already unreadable during planning, the request is
+    therefore sent, unless it could repeat an earlier attempt whose outcome is unknown.
+    """
+    if planned_step.spec["on_failure"] == "continue":
+        return False
+    may_repeat = planned_step.action.idempotency_class is IdempotencyClass.FINDABLE and any(
+        attempt.state == AttemptState.CONFLICT
+        for attempt in leased_run.get_attempts(planned_step.position, "apply", part)
+    )
+    return may_repeat or planned_step.get_expected_identity(part) is not None
 
 
 def send_attempt(
@@ -180,11 +219,13 @@ def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) 
         attempt.state in {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT} for attempt in earlier_attempts
     ):
         return outcome
-    message = "The request was rejected, but an earlier attempt may have succeeded. Checking the current state again."
+    status = f" ({outcome.status})" if outcome.status else ""
+    message = f"The request was rejected{status}, but an earlier attempt may have succeeded."
     return replace(
         outcome,
         kind=OutcomeKind.AMBIGUOUS,
         message=message,
+        cause=get_cause(outcome),
         evidence={**outcome.evidence, REJECTION_KEY: outcome.message},
     )
 
@@ -292,11 +333,13 @@ def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, j
     """Record the call's outcome and update the step."""
     failpoint("before_outcome_commit")
     spool_payload = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
+    cause = leased_run.build_cause(attempt.position, get_cause(outcome), "request")
 
     def write_outcome(run: Rollback) -> None:
         # Use the cached instance: the attempts may have been reloaded since the intent was written.
         current_attempt = next(candidate for candidate in leased_run.attempts if candidate.pk == attempt.pk)
         step = leased_run.steps[current_attempt.position]
+        current_attempt.cause = cause
         close_attempt(run, step, current_attempt, outcome)
         leased_run.write_log_lines(journal, current_attempt.position)
         if current_attempt.kind == "apply" and leased_run.is_applied(current_attempt.position):
@@ -367,7 +410,7 @@ def _select_evidence_fields(outcome_fields: dict[str, Any]) -> dict[str, Any]:
     return {
         key: field_value
         for key, field_value in outcome_fields.items()
-        if key in {"message", "status", "external_url", "evidence"}
+        if key in {"message", "status", "external_url", "evidence"} or (key == "partial" and field_value)
     }
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
+from apps.rollbacks.causes import Cause
+
 
 @dataclass(frozen=True)
 class Reconcile:
@@ -62,6 +64,7 @@ class Fail:
 
     position: int
     message: str
+    cause: Cause | None = None
 
 
 @dataclass(frozen=True)
@@ -70,6 +73,7 @@ class AskOperator:
 
     position: int
     reason: str
+    cause: Cause | None = None
 
 
 @dataclass(frozen=True)

@@ -184,10 +184,10 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
         case Verify(position):
             leased_run.heartbeat.start_phase(60)
             _stop_if_delayed(verifier.verify(leased_run, position))
-        case Fail(position, message):
-            verifier.fail_step(leased_run, position, message)
-        case AskOperator(position, reason):
-            run_end.ask_operator(leased_run, position, reason)
+        case Fail(position, message, cause):
+            verifier.fail_step(leased_run, position, message, cause)
+        case AskOperator(position, reason, cause):
+            run_end.ask_operator(leased_run, position, reason, cause)
             raise StopAdvancingError(None)
         case Undo(position, part):
             _send_part(leased_run, position, part, "compensate")
@@ -219,6 +219,8 @@ def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> No
             attempts.send_attempt(leased_run, position, part, kind)
     except attempts.DriftError as drift:
         _execute_decision(fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift))), leased_run)
+    except attempts.BaselineDeniedError as denial:
+        _execute_decision(AskOperator(position, str(denial), denial.cause), leased_run)
     except attempts.FrozenError:
         run_end.record_blocked_by_freeze(leased_run)
         raise StopAdvancingError(FREEZE_POLL_SECONDS)

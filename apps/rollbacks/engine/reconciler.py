@@ -13,18 +13,21 @@ from datetime import datetime, timedelta
 from django.conf import settings
 
 from apps.rollbacks import events
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine.attempts import REJECTION_KEY, observe, record_first_call
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import is_confirmed_dead
 from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.lease.snapshot import READ_CAUSE_KEY
 from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.planning.formatting import format_duration
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState
 from apps.rollbacks.transitions import transition_attempt
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.contract import Action, IdempotencyClass, Observation, ObservedState
+from rollback_portal.sdk.contract import Action, ErrorCategory, ErrorCause, IdempotencyClass, Observation, ObservedState
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE
 
 MAX_UNREADABLE_TIME = timedelta(minutes=5)
 
@@ -33,13 +36,15 @@ MAX_UNREADABLE_TIME = timedelta(minutes=5)
 class ReconcileVerdict:
     """The result of reconciliation: a final attempt state with its message, or a delay until the next poll.
 
-    `retryable` is True if another attempt may follow without an operator's decision.
+    `retryable` is True if another attempt may follow without an operator's decision. `cause` is the error that
+    made the state unreadable, if an operator can fix it.
     """
 
     state: str = ""
     message: str = ""
     retryable: bool = False
     poll_in_seconds: float = 0.0
+    cause: ErrorCause | None = None
 
 
 def evaluate_observations(
@@ -67,9 +72,7 @@ def evaluate_observations(
     if rejection and (
         action.idempotency_class is IdempotencyClass.UNREPEATABLE or latest.seen is ObservedState.UNREADABLE
     ):
-        return ReconcileVerdict(
-            AttemptState.CONFLICT, f"{rejection} Could not determine whether the earlier request succeeded."
-        )
+        return ReconcileVerdict(AttemptState.CONFLICT, "Could not determine whether the earlier request succeeded.")
     if action.idempotency_class is IdempotencyClass.UNREPEATABLE:
         return ReconcileVerdict(
             AttemptState.CONFLICT, "Could not determine whether the request succeeded, and it is not safe to retry."
@@ -81,6 +84,9 @@ def evaluate_observations(
             "Retrying with the same idempotency key, so the change is applied at most once.",
             retryable=True,
         )
+    if latest.cause and latest.cause.is_fixable and settles_in <= 0:  # after settling, so that a retry sees any effect
+        message = f"Could not determine whether the request succeeded. {latest.summary}"
+        return ReconcileVerdict(AttemptState.CONFLICT, message, cause=latest.cause)
     if latest.seen is ObservedState.UNREADABLE or latest.in_progress:
         if latest_at - quiet_since > unreadable_timeout:
             return ReconcileVerdict(
@@ -97,13 +103,11 @@ def evaluate_observations(
         if observed_at >= quiet_since + timedelta(seconds=action.settle_seconds)
     ]
     if len(settled_times) >= 2 and rejection:
-        return ReconcileVerdict(
-            AttemptState.RECONCILED_NOT_APPLIED, f"{rejection} The earlier request also had no effect."
-        )
+        return ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, "The earlier request also had no effect.")
     if len(settled_times) >= 2:
         return ReconcileVerdict(
             AttemptState.RECONCILED_NOT_APPLIED,
-            f"The request had no effect and will be retried: {latest.summary}",
+            f"The request had no effect: {latest.summary}",
             retryable=True,
         )
     return ReconcileVerdict(poll_in_seconds=max(settles_in, 0.5))
@@ -137,9 +141,10 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
         if not verdict.state:
             attempt.save(update_fields=["evidence"])
             return verdict.poll_in_seconds
-        attempt.retryable = verdict.retryable
-        transition_attempt(attempt, verdict.state, message=verdict.message)
-        _update_indicator(leased_run.steps[position], verdict)
+        if attempt.cause is None:  # its worker stopped before recording one
+            attempt.cause = leased_run.build_cause(position, ErrorCause(ErrorCategory.NO_RESPONSE), "request")
+        _close_attempt(attempt, verdict, leased_run.build_cause(position, verdict.cause, "reconciliation"))
+        _update_indicator(leased_run.steps[position], attempt)
         record_event(
             events.ATTEMPT_ENDED,
             run,
@@ -152,6 +157,17 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
         )
     failpoint("reconciled")
     return 0.0
+
+
+def _close_attempt(attempt: Attempt, verdict: ReconcileVerdict, read_cause: Cause | None) -> None:
+    """Store the verdict next to the provider's status and message, which stay as they were received."""
+    attempt.retryable, attempt.verdict = verdict.retryable, verdict.message
+    if read_cause:
+        attempt.evidence = {**attempt.evidence, READ_CAUSE_KEY: read_cause}
+    message = attempt.message.replace(f" {UNKNOWN_EFFECT_MESSAGE}", "")  # the verdict supersedes this sentence
+    if verdict.state == AttemptState.RECONCILED_NOT_APPLIED:
+        message = _get_rejection(attempt) or message
+    transition_attempt(attempt, verdict.state, message=message)
 
 
 def _get_open_attempt(leased_run: LeasedRun) -> Attempt:
@@ -240,12 +256,13 @@ def _serialize_observation(observed_at: datetime, observation: Observation) -> d
     }
 
 
-def _update_indicator(step: Step, verdict: ReconcileVerdict) -> None:
+def _update_indicator(step: Step, attempt: Attempt) -> None:
     state = {AttemptState.RECONCILED_APPLIED: "done", AttemptState.CONFLICT: "unknown"}.get(
-        AttemptState(verdict.state), "waiting"
+        AttemptState(attempt.state), "waiting"
     )
+    text = attempt.verdict if state == "done" else f"{attempt.message} {attempt.verdict}"
     step.indicators = {
         **step.indicators,
-        "accepted": {"state": state, "at": database_now().isoformat(), "text": verdict.message},
+        "accepted": {"state": state, "at": database_now().isoformat(), "text": text},
     }
     step.save(update_fields=["indicators"])

@@ -6,6 +6,7 @@ from apps.deployments.models import FreezeSwitch
 from apps.deployments.production.host import get_hosting_connection
 from apps.incidents import lifecycle as incidents
 from apps.rollbacks import checklists, events
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.changes import describe_failure, get_changes, summarize
 from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.engine import served_release
@@ -17,6 +18,7 @@ from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, RollbackState, StepState
 from apps.rollbacks.transitions import transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
+from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 
@@ -26,16 +28,19 @@ def get_title(rollback: Rollback) -> str:
     return rollback.approval_request.title
 
 
-def ask_operator(leased_run: LeasedRun, position: int, reason: str) -> None:
+def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause | None = None) -> None:
     """Stop the run for an operator's decision. Nothing is sent until then."""
     with leased_run.fenced_if_unchanged() as run:
-        mark_needs_operator(run, leased_run.steps[position], reason)
+        mark_needs_operator(run, leased_run.steps[position], reason, cause)
 
 
-def mark_needs_operator(run: Rollback, step: Step, reason: str) -> None:
+def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | None = None) -> None:
     """Move the run to `needs_operator` at this step. Call inside the fenced transaction."""
     if step.state in {StepState.RUNNING, StepState.VERIFYING} and step.kind != "human":
-        transition_step(step, StepState.UNKNOWN, message=reason)
+        transition_step(step, StepState.UNKNOWN, message=reason, cause=cause)
+    elif cause and cause != step.cause:  # its undo is stuck
+        step.cause = cause
+        update(step, ("cause",))
     transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
     record_event(
         events.NEEDS_OPERATOR,

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from apps.rollbacks import causes
 from apps.rollbacks.engine.decisions import (
     AskOperator,
     BeginStep,
@@ -63,7 +64,7 @@ def decide(run: RunSnapshot, now: datetime) -> Decision:
 def fail_if_optional(step: StepSnapshot | Step, decision: Decision) -> Decision:
     """Replace an operator escalation with a failure if the plan continues when this step fails."""
     if step.on_failure == "continue" and isinstance(decision, AskOperator):
-        return Fail(step.position, decision.reason)
+        return Fail(step.position, decision.reason, decision.cause)
     return decision
 
 
@@ -111,6 +112,8 @@ def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
         if step.state == StepState.FAILED:
             if step.on_failure == "continue":
                 continue
+            if step.on_failure == "ask":
+                return AskOperator(step.position, step.message, step.cause)
             if step.on_failure == "compensate" and any(_needs_undo(candidate) for candidate in run.steps):
                 return StartCompensation()
             return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
@@ -139,7 +142,7 @@ def _finish_after_cleanup(run: RunSnapshot, now: datetime, finish: Finish) -> De
     if step is None:
         return finish
     if step.state == StepState.FAILED:
-        return AskOperator(step.position, f"“{step.turns_off}” is still enabled. {step.message}".strip())
+        return AskOperator(step.position, f"“{step.turns_off}” is still enabled. {step.message}".strip(), step.cause)
     return _decide_for_step(step, now)
 
 
@@ -148,7 +151,7 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
     if step.state == StepState.PENDING:
         return _decide_step_start(step)
     if step.state == StepState.UNKNOWN:
-        return AskOperator(step.position, step.message)
+        return AskOperator(step.position, step.message, step.cause)
     if step.uncounted:
         return _request_manual_comparison(step)
     if step.state == StepState.VERIFYING or step.kind == "check":
@@ -183,7 +186,7 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
         decision = fail_if_optional(step, _decide_attempt(step, attempts, now, Send(step.position, part)))
         is_retry = bool(attempts) and attempts[-1].number > step.last_reviewed_attempt
         if is_retry and step.tried_until and now >= step.tried_until:
-            return Fail(step.position, attempts[-1].message)
+            return Fail(step.position, _describe_attempt(attempts[-1]), attempts[-1].cause)
         return decision
     return Verify(step.position)
 
@@ -198,23 +201,38 @@ def _decide_attempt(
     last_attempt = attempts[-1] if attempts else None
     if last_attempt is None or last_attempt.number <= step.last_reviewed_attempt:
         return send
+    cause = last_attempt.cause
+    if cause and causes.is_fixable(cause):
+        return AskOperator(step.position, causes.describe_with_advice(cause), cause)
     if (last_attempt.state == AttemptState.CONFLICT and not last_attempt.retryable) or last_attempt.needs_operator:
-        return AskOperator(step.position, last_attempt.message)
+        return AskOperator(step.position, _describe_attempt(last_attempt), cause)
     if (
         last_attempt.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED}
         and not last_attempt.retryable
     ):
-        return Fail(step.position, last_attempt.message)
+        return Fail(step.position, _describe_attempt(last_attempt), cause)
     attempt_count = last_attempt.number - step.last_reviewed_attempt
     if attempt_count >= step.max_attempts:
-        return AskOperator(
-            step.position,
-            f"{last_attempt.message} Automatic retries stopped after {attempt_count} "
-            f"attempt{'' if attempt_count == 1 else 's'}.",
-        )
+        return AskOperator(step.position, _describe_exhausted_retries(attempts, attempt_count), cause)
     if last_attempt.retry_at and now < last_attempt.retry_at:
         return Wait(last_attempt.retry_at)
     return send
+
+
+def _describe_attempt(attempt: AttemptSnapshot) -> str:
+    """Return the provider's response and, if the attempt was reconciled, what that concluded."""
+    return f"{attempt.message} {attempt.verdict}".strip()
+
+
+def _describe_exhausted_retries(attempts: Sequence[AttemptSnapshot], attempt_count: int) -> str:
+    """Summarise a series of attempts by its last error, and by its length if that error never varied."""
+    cause = attempts[-1].cause
+    stopped = f"Automatic retries stopped after {attempt_count} attempt{'' if attempt_count == 1 else 's'}."
+    if cause is None or cause["status"] is None:
+        return f"{stopped} Last error: {attempts[-1].message}"
+    if all(attempt.cause == cause for attempt in attempts[-attempt_count:]):
+        return f"{causes.describe(cause, attempt_count)} Automatic retries stopped."
+    return f"{stopped} Last error: {causes.describe(cause)}"
 
 
 def _needs_undo(step: StepSnapshot) -> bool:
@@ -236,15 +254,17 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
             if not _has_effect(step.attempts.get(part, ())) or _has_effect(attempts):
                 continue
             decision = _decide_attempt(step, attempts, now, Undo(step.position, part))
-            return AskOperator(step.position, decision.message) if isinstance(decision, Fail) else decision
+            return (
+                AskOperator(step.position, decision.message, decision.cause) if isinstance(decision, Fail) else decision
+            )
         return VerifyUndo(step.position)
     failed_step = next(
         (step for step in run.steps if step.state == StepState.FAILED and step.on_failure == "compensate"),
         None,
     )
     rejected_step = next((step for step in run.steps if step.approval_state == StepApprovalState.REFUSED), None)
-    cause = failed_step or rejected_step
-    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, cause.message if cause else ""))
+    stopped_step = failed_step or rejected_step
+    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, stopped_step.message if stopped_step else ""))
 
 
 def get_backoff(attempt_number: int) -> timedelta:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 
 from apps.deployments.models import Deployment
-from apps.rollbacks import events
+from apps.rollbacks import causes, events
 from apps.rollbacks.engine import run_end, served_release
 from apps.rollbacks.engine.verifier import POLL_SECONDS, merge_verifications, verify_at_public_url
 from apps.rollbacks.lease.call_log import Journal
@@ -47,10 +47,11 @@ def verify(leased_run: LeasedRun, position: int) -> float:
                 events.UNDO_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name
             )
         seconds_left = (step.undo_until - now).total_seconds()
-        if verification.proof is VerificationStatus.VIOLATED or seconds_left <= 0:
+        cause = leased_run.build_cause(position, verification.cause, "verification")
+        if verification.proof is VerificationStatus.VIOLATED or seconds_left <= 0 or causes.is_fixable(cause):
             step.undo_until = now
             if not run.cancel_requested:
-                run_end.mark_needs_operator(run, step, _describe_unverified_undo(planned_step, verification))
+                run_end.mark_needs_operator(run, step, _describe_unverified_undo(planned_step, verification), cause)
             seconds_left = 0.0
         step.save(update_fields=["undo_until"])
         return min(seconds_left, POLL_SECONDS)

@@ -8,7 +8,8 @@ from typing import Any
 
 from apps.checks.served_version import check_serving
 from apps.deployments.models import Deployment
-from apps.rollbacks import events
+from apps.rollbacks import causes, events
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.engine.step_start import begin_next_step
 from apps.rollbacks.lease.call_log import Journal
@@ -62,6 +63,10 @@ def _record_verification(
     step = leased_run.steps[position]
     has_progress = _apply_readings(step, verification, leased_run.planned_steps[position])
     leased_run.write_log_lines(journal, position)
+    cause = leased_run.build_cause(position, verification.cause, "verification")
+    if cause and causes.is_fixable(cause) and verification.proof is VerificationStatus.NOT_YET:
+        _handle_denial(run, step, cause)
+        return 0.0
     if hold_seconds := leased_run.planned_steps[position].spec.get("holds_seconds"):
         poll_seconds = _update_hold_progress(leased_run, run, step, verification, hold_seconds)
         if poll_seconds is not None:
@@ -78,7 +83,7 @@ def _record_verification(
         return 0.0
     seconds_left = _get_seconds_left(step, _get_timeout_start(leased_run, position))
     if seconds_left <= 0:
-        _handle_timeout(run, step, verification.message)
+        _handle_timeout(run, step, verification.message, cause)
         return 0.0
     update(step, ("indicators", "proof"))
     if has_progress:
@@ -132,10 +137,10 @@ def _update_hold_progress(
     return progress.next_poll_seconds if progress.passing_since else _get_poll_interval(leased_run, step.position)
 
 
-def fail_step(leased_run: LeasedRun, position: int, message: str) -> None:
+def fail_step(leased_run: LeasedRun, position: int, message: str, cause: Cause | None = None) -> None:
     """Mark the step as permanently failed."""
     with leased_run.fenced() as run:
-        _mark_failed(run, leased_run.steps[position], message)
+        _mark_failed(run, leased_run.steps[position], message, cause)
 
 
 def _mark_verifying(leased_run: LeasedRun, position: int) -> None:
@@ -190,7 +195,9 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     messages = dict.fromkeys(
         verification.message for verification in verifications if verification.proof is worst.proof
     )
-    return Verification(worst.proof, " ".join(messages), readings)
+    error_causes = [verification.cause for verification in verifications if verification.cause]
+    cause = max(error_causes, key=lambda error_cause: error_cause.is_fixable, default=None)
+    return Verification(worst.proof, " ".join(messages), readings, cause=cause)
 
 
 def _get_default_reading(verification: Verification) -> tuple[str, str]:
@@ -261,17 +268,27 @@ def _get_seconds_left(step: Step, timeout_start: datetime | None) -> float:
     return (since + timedelta(seconds=step.timeout_seconds) - database_now()).total_seconds()
 
 
-def _handle_timeout(run: Rollback, step: Step, message: str) -> None:
-    """Fail a check or optional step that timed out. Mark any other unverified action as unknown, for an operator."""
-    if step.kind == "check" or step.on_failure == "continue":
-        _mark_failed(run, step, message)
+def _handle_denial(run: Rollback, step: Step, cause: Cause) -> None:
+    """Stop polling a provider that denies access. An optional step fails; any other waits for an operator."""
+    if step.on_failure == "continue":
+        _mark_failed(run, step, causes.describe(cause), cause)
         return
-    transition_step(step, StepState.UNKNOWN, message=f"The request was accepted, but verification timed out. {message}")
+    transition_step(step, StepState.UNKNOWN, message=causes.describe_with_advice(cause), cause=cause)
     _record_step_result(events.STEP_OBSERVED, run, step)
 
 
-def _mark_failed(run: Rollback, step: Step, message: str) -> None:
-    transition_step(step, StepState.FAILED, message=message)
+def _handle_timeout(run: Rollback, step: Step, message: str, cause: Cause | None) -> None:
+    """Fail a check or optional step that timed out. Mark any other unverified action as unknown, for an operator."""
+    if step.kind == "check" or step.on_failure == "continue":
+        _mark_failed(run, step, message, cause)
+        return
+    message = f"The request was accepted, but verification timed out. {message}"
+    transition_step(step, StepState.UNKNOWN, message=message, cause=cause)
+    _record_step_result(events.STEP_OBSERVED, run, step)
+
+
+def _mark_failed(run: Rollback, step: Step, message: str, cause: Cause | None = None) -> None:
+    transition_step(step, StepState.FAILED, message=message, cause=cause)
     _record_step_result(events.STEP_CONTINUED if step.on_failure == "continue" else events.STEP_FAILED, run, step)
 
 

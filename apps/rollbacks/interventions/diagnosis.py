@@ -224,7 +224,9 @@ def _describe_attempt(attempt: Attempt, rollback: Rollback) -> Finding:
     mark, outcome_text = ATTEMPT_LABELS.get(attempt.state, ("unknown", attempt.get_state_display().lower()))
     label = f"Attempt {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
     return Finding(
-        mark, f"{label} {outcome_text}. {format_with_versions(attempt.message, rollback)}".strip(), attempt.intended_at
+        mark,
+        f"{label} {outcome_text}. {format_with_versions(f'{attempt.message} {attempt.verdict}', rollback)}".strip(),
+        attempt.intended_at,
     )
 
 

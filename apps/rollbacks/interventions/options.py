@@ -208,7 +208,7 @@ def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_du
         )
     spec = load_planned_steps(rollback)[step.position].spec
     if spec.get("idempotency_class") == "D":
-        return f"Sends the request for the first time. No earlier request reached {provider_name}."
+        return f"Sends the request. {provider_name} has not processed any earlier request for this step."
     prefix = (
         f"Checks {provider_name} first. If the change is already in place, the run continues without a new request. "
     )

@@ -6,6 +6,7 @@ Some need approval; `results.py` applies those once they are granted.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from http import HTTPStatus
 from typing import Any
 
 from django.db import transaction
@@ -17,7 +18,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.voters.slot_matching import require_other_approver
-from apps.rollbacks import events, step_requests
+from apps.rollbacks import causes, events, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
 from apps.rollbacks.interventions.results import require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
@@ -172,7 +173,18 @@ def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
         or load_planned_steps(rollback)[step.position].spec["idempotency_class"] != "D"
     ):
         return False
-    return any(attempt.state != AttemptState.NOT_SENT for attempt in step.attempts.all())
+    return not all(_was_never_processed(attempt) for attempt in step.attempts.all())
+
+
+def _was_never_processed(attempt: Attempt) -> bool:
+    """Return True if the request was not sent, or was turned away before the provider acted on it.
+
+    Other rejections do not qualify: a command that exits with an error, for example, may have done part of its work.
+    """
+    if attempt.is_partial:
+        return False
+    turned_away = causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS
+    return attempt.state == AttemptState.NOT_SENT or (attempt.state == AttemptState.REJECTED and turned_away)
 
 
 def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: str, evidence: str) -> Step:

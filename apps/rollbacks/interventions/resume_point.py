@@ -78,7 +78,8 @@ def resume_from(rollback: Rollback, position: int, *, by: Person, reason: str) -
         )
     reset_attempt_budget(step)
     step.undo_until = None  # restart undo verification with its full timeout
-    step.save(update_fields=["undo_until"])
+    step.cause = None
+    step.save(update_fields=["undo_until", "cause"])
     record_event(
         events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
     )

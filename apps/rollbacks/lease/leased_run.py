@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 
 from django.db import DatabaseError, connection
 
+from apps.rollbacks.causes import Cause, Phase
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLostError
 from apps.rollbacks.lease.optimistic_writes import (
@@ -40,7 +41,7 @@ from apps.rollbacks.states import APPLIED_STATES, StepState
 from apps.timeline.audit.batch import Batch, atomic_batch, collect
 from apps.timeline.audit.pipeline import TransactionPipeline
 from apps.timeline.clock import frozen_at
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause
 
 DONE_STEP_STATES = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
 RELATED = (
@@ -264,6 +265,20 @@ class LeasedRun:
         if connection_id not in self._approved_connection_ids:
             self._connection_configs[connection_id] = planned_step.get_approved_access(self.rollback)
             self._approved_connection_ids.add(connection_id)
+
+    def build_cause(self, position: int, error_cause: ErrorCause | None, phase: Phase) -> Cause | None:
+        """Return the stored form of an error from the step's provider. Runs no query after a call to that provider."""
+        if error_cause is None:
+            return None
+        planned_step = self.planned_steps[position]
+        return {
+            "category": error_cause.category.value,
+            "status": error_cause.status,
+            "provider_message": error_cause.provider_message,
+            "provider": planned_step.provider.name,
+            "connection": {"id": planned_step.spec["connection"]["id"], "name": self.get_access(planned_step).name},
+            "phase": phase,
+        }
 
     def is_applied(self, position: int) -> bool:
         """Return True if every part of the step was applied or needed no change."""

@@ -8,12 +8,15 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from apps.rollbacks.causes import Cause
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.states import StepApprovalState
 
 if TYPE_CHECKING:
     from apps.rollbacks.models import Step
+
+READ_CAUSE_KEY = "read_cause"  # evidence key for the error that prevented reconciliation
 
 
 def build_snapshot(
@@ -53,6 +56,8 @@ def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
         attempt.needs_operator,
         attempt.message,
         attempt.retry_at,
+        attempt.evidence.get(READ_CAUSE_KEY) or attempt.cause,
+        attempt.verdict,
     )
 
 
@@ -78,6 +83,7 @@ def _snapshot_step(
         compensated=step.compensated,
         undo_until=step.undo_until,
         message=step.message,
+        cause=step.cause,
         approval_state=step.agreement,
         interruptible=planned_step.spec.get("interruptible", True),
         turns_on=planned_step.spec.get("turns_on", ""),
@@ -97,7 +103,10 @@ def _get_retry_deadline(step: Step) -> datetime | None:
 
 @dataclass(frozen=True)
 class AttemptSnapshot:
-    """The scheduler's view of an attempt. `retry_at` is the earliest time for the next one."""
+    """The scheduler's view of an attempt. `retry_at` is the earliest time for the next one.
+
+    `cause` is the error that prevented its reconciliation, or else the error that the request ended with.
+    """
 
     number: int
     state: str
@@ -105,6 +114,8 @@ class AttemptSnapshot:
     needs_operator: bool = False
     message: str = ""
     retry_at: datetime | None = None
+    cause: Cause | None = None
+    verdict: str = ""
 
 
 @dataclass(frozen=True)
@@ -135,6 +146,7 @@ class StepSnapshot:
     compensated: bool = False
     undo_until: datetime | None = None
     message: str = ""
+    cause: Cause | None = None
     approval_state: str = StepApprovalState.NONE
     interruptible: bool = True
     turns_on: str = ""

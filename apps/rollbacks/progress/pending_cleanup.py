@@ -73,7 +73,7 @@ def is_abandoned(rollback: Rollback, step: Step) -> bool:
         return True
     if not cleanup_positions:
         return False
-    failed = step.state == "failed" and step.on_failure != "continue"
+    failed = step.state == "failed" and step.on_failure not in {"continue", "ask"}
     started_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position).exclude(
         state="pending"
     )

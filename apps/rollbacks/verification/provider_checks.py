@@ -45,7 +45,13 @@ def to_verification(check_result: CheckResult) -> Verification:
         None: VerificationStatus.NOT_YET,
         False: VerificationStatus.VIOLATED,
     }
-    return Verification(statuses[check_result.holds], check_result.message, check_result.readings, check_result.counts)
+    return Verification(
+        statuses[check_result.holds],
+        check_result.message,
+        check_result.readings,
+        check_result.counts,
+        check_result.cause,
+    )
 
 
 def get_poll_seconds(planned_step: PlannedStep) -> float:

@@ -23,12 +23,14 @@ def classify_response(
     if response.status == 401:
         return rejected_outcome(
             f"Cachet rejected the API token. Nothing was changed. Enter a valid token to {operation}.",
+            error_text=error_text,
             response=response,
         )
     if response.status == 403:
         advice = "The token needs incidents.manage, incident-updates.manage and components.manage."
         return rejected_outcome(
             f"The Cachet token does not have permission to {operation}. Nothing was changed. {advice}",
+            error_text=error_text,
             response=response,
         )
     if not response.ok:

@@ -217,7 +217,7 @@ class Convex(Provider):
         try:
             return snapshots.verify_latest_import(access)
         except ProviderError as error:
-            return Verification(VerificationStatus.NOT_YET, str(error))
+            return Verification(VerificationStatus.NOT_YET, str(error), cause=error.cause)
 
     @always_returns_check_result
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

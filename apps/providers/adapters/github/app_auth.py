@@ -17,7 +17,7 @@ from typing import Any
 
 from apps.providers.adapters.github.client import API, build_read_error, detect_move, get_repository_path, require_text
 from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.jwt_signing import load_rsa_key, sign_jwt
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -76,7 +76,8 @@ def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, T
     if installation_response.status == 404:
         app_id, full_name = sanitise_text(access.settings.get("app_id")), repository_path.removeprefix("/repos/")
         raise AccessDeniedError(
-            f"GitHub App {app_id} is not installed on {full_name}. Install the app, or check the app ID."
+            f"GitHub App {app_id} is not installed on {full_name}. Install the app, or check the app ID.",
+            cause=ErrorCause(ErrorCategory.PERMISSION, installation_response.status),
         )
     if not installation_response.ok:
         raise build_read_error(jwt_access, installation_response, "The GitHub App installation")

@@ -11,6 +11,7 @@ from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
     ConnectionConfig,
+    ErrorCategory,
     Observation,
     ObservedState,
     Outcome,
@@ -104,7 +105,12 @@ def _classify_freeze_failure(access: ConnectionConfig, response: Any, branch: st
             f"Your GitHub plan does not include rulesets for private repositories: “{error_text}”. {branch} was "
             "not frozen."
         )
-        return rejected_outcome(f"{message} Upgrade to Pro or Team, or block releases manually.", response=response)
+        return rejected_outcome(
+            f"{message} Upgrade to Pro or Team, or block releases manually.",
+            response=response,
+            error_text=error_text,
+            category=ErrorCategory.QUOTA,
+        )
     return outcomes.classify_failure(access, response, f"freeze {branch}")
 
 

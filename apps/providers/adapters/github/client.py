@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
@@ -133,7 +133,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 400 <= response.status < 500 and response.status not in (408, 409, 425, 429)
     message = f"{subject} could not be read: GitHub returned {response.status}.{detail}{get_permission_hint(response)}"
-    return (AccessDeniedError if is_permanent else ProviderError)(message)
+    cause = ErrorCause.from_status(response.status, error_text)
+    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
 
 
 def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:

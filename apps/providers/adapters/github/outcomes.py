@@ -45,7 +45,9 @@ def classify_failure(access: ConnectionConfig, response: Response, operation: st
             f"{response.status}.{detail}{get_permission_hint(response)}{not_found_hint}"
         )
         return rejected_outcome(
-            f"{message} Nothing was changed. Check the token and its permissions.", response=response
+            f"{message} Nothing was changed. Check the token and its permissions.",
+            response=response,
+            error_text=error_text,
         )
     return classify_error_response(response, operation, error_text)
 

@@ -39,6 +39,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ProviderError,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
@@ -180,6 +181,8 @@ class GitHub(Provider):
         """Verify that the effect is visible. A failed workflow run is a permanent failure."""
         observation = self.observe(access, call, attempt)
         handler = HANDLERS.get(call.action)
+        if observation.cause:
+            return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if handler and handler.verify:
             return handler.verify(access, call, attempt, observation)
         return super().verify(access, call, attempt)

@@ -90,7 +90,7 @@ def find_commit(access: ConnectionConfig, source: str) -> Any:
     try:
         return get_json_or_none(access, f"/commits/{quote(source)}", subject=f"Commit {source}")
     except AccessDeniedError as error:
-        if "GitHub returned 422" in str(error):  # the wording comes from `client.build_read_error`
+        if error.cause and error.cause.status == 422:
             return None
         raise
 

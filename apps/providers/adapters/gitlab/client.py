@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES, dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
@@ -113,7 +113,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     message = (
         f"{subject} could not be read: GitLab returned {response.status}.{detail}{get_token_hint(response, error_text)}"
     )
-    return (AccessDeniedError if is_permanent else ProviderError)(message)
+    cause = ErrorCause.from_status(response.status, error_text)
+    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
 
 
 def get_token_hint(response: Response, error_text: str) -> str:

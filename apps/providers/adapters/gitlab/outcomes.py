@@ -31,7 +31,9 @@ def build_failure(access: ConnectionConfig, response: Response, operation: str) 
     if response.status in (401, 403, 404):
         quote = f" Error: “{error_text}”." if error_text else ""
         message = f"Could not {operation}: GitLab returned {response.status}.{quote} Nothing was changed."
-        return rejected_outcome(message + get_token_hint(response, error_text), response=response)
+        return rejected_outcome(
+            message + get_token_hint(response, error_text), response=response, error_text=error_text
+        )
     return classify_error_response(response, operation, error_text)
 
 

@@ -17,6 +17,7 @@ from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
     ConnectionConfig,
+    ErrorCategory,
     Observation,
     ObservedState,
     Outcome,
@@ -80,6 +81,8 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         return rejected_outcome(
             f"{message} Lower the minimum role for pipeline variables in Settings → CI/CD → Variables.",
             response=response,
+            error_text=error_text,
+            category=ErrorCategory.PERMISSION,
         )
     if not response.ok:
         return outcomes.build_failure(access, response, f"start the {_describe_pipeline(call)} on {ref}")

@@ -43,6 +43,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
@@ -153,6 +154,8 @@ class GitLab(Provider):
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify the effect, with the handler's own verifier if it has one. A failed pipeline is final."""
         observation, handler = self.observe(access, call, attempt), ACTION_HANDLERS.get(call.action)
+        if observation.cause:
+            return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if handler and handler.verify:
             return handler.verify(access, call, attempt, observation)
         return super().verify(access, call, attempt)

@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause, Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.http_client import NotSentError, Response
 from rollback_portal.sdk.outcomes import (
     NON_DEFINITIVE_STATUSES,
@@ -126,7 +126,8 @@ def build_read_error(access: ConnectionConfig, response: Response, subject: str)
     detail = f" Error: “{error_text}”." if error_text else ""
     is_permanent = 300 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
     message = f"{subject} could not be read: Jira returned {response.status}.{detail}{_get_error_hint(response)}"
-    return (AccessDeniedError if is_permanent else ProviderError)(message)
+    cause = ErrorCause.from_status(response.status, error_text)
+    return (AccessDeniedError if is_permanent else ProviderError)(message, cause=cause)
 
 
 def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None, subject: str = "") -> Any:

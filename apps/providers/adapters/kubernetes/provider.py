@@ -160,7 +160,7 @@ class Kubernetes(Provider):
         try:
             return _get_handler(access, call).verify(access, call, attempt)
         except ProviderError as error:
-            return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),))
+            return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),), cause=error.cause)
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
         """Return the call's time limit, which is longer for Helm because objects are restored one by one."""

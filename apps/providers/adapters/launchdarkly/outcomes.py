@@ -7,7 +7,7 @@ from typing import Any
 
 from apps.providers.adapters.launchdarkly import approvals
 from apps.providers.adapters.launchdarkly.client import API
-from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     ambiguous_outcome,
@@ -44,6 +44,8 @@ def build_failure(
             "LaunchDarkly, mark this step as done.",
             needs_operator=True,
             response=response,
+            error_text=error_text,
+            category=ErrorCategory.REJECTED,  # whatever the status, other credentials would not help
         )
     if response.status == 409:
         # Documented as atomic and safe to retry.

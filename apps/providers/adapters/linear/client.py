@@ -15,7 +15,7 @@ from hashlib import sha256
 from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, parse_retry_delay, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
@@ -33,6 +33,12 @@ PERMANENT_ERROR_TYPES = frozenset(
         "user error",
     }
 )
+CATEGORY_BY_ERROR_TYPE = {
+    "authentication error": ErrorCategory.CREDENTIALS,
+    "forbidden": ErrorCategory.PERMISSION,
+    "feature not accessible": ErrorCategory.QUOTA,
+    "usage limit exceeded": ErrorCategory.QUOTA,
+}
 NOT_FOUND_RE = re.compile(r"not found|could not find|does not exist", re.IGNORECASE)
 RATE_LIMIT_BUDGETS = ("requests", "complexity", "endpoint-requests")
 
@@ -94,8 +100,9 @@ def run_query(
     if error := parse_error(access, response):
         message = f"{subject or 'Linear'} could not be read. Linear error: “{error.message}” ({error.error_type})."
         is_not_found = NOT_FOUND_RE.search(error.message)
+        category = CATEGORY_BY_ERROR_TYPE.get(error.error_type, ErrorCategory.REJECTED)
         raise (AccessDeniedError if is_not_found or error.error_type in PERMANENT_ERROR_TYPES else ProviderError)(
-            message
+            message, cause=ErrorCause(category, response.status, error.message)
         )
     if not response.ok:
         raise API.build_read_error(access, response, subject or "Linear")

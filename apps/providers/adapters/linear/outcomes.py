@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.linear.client import PERMANENT_ERROR_TYPES, RATE_LIMITED, get_retry_delay, parse_error
+from apps.providers.adapters.linear.client import (
+    CATEGORY_BY_ERROR_TYPE,
+    PERMANENT_ERROR_TYPES,
+    RATE_LIMITED,
+    get_retry_delay,
+    parse_error,
+)
 from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
@@ -59,18 +65,26 @@ def _from_error(response: Response, error_type: str, error_text: str, operation:
         delay = min(DEFAULT_RETRY_SECONDS if requested_delay is None else requested_delay, MAX_WAIT_SECONDS)
         message = f"{prefix} Nothing was changed. Try again later."
         return Outcome(OutcomeKind.RETRY_LATER, message, response.status, delay, retryable=True)
+    category = CATEGORY_BY_ERROR_TYPE.get(error_type)
     if error_type == "usage limit exceeded":
         message = (
             f"{prefix} Nothing was changed. The Linear plan's limit has been reached. Archive issues or upgrade "
             "the plan."
         )
-        return rejected_outcome(message, needs_operator=True, response=response)
+        return rejected_outcome(
+            message, needs_operator=True, response=response, error_text=error_text, category=category
+        )
     if error_type in ("authentication error", "forbidden"):
         return rejected_outcome(
-            f"{prefix} Nothing was changed. Check the token and its permissions.", response=response
+            f"{prefix} Nothing was changed. Check the token and its permissions.",
+            response=response,
+            error_text=error_text,
+            category=category,
         )
     if error_type in PERMANENT_ERROR_TYPES:
-        return rejected_outcome(f"{prefix} Nothing was changed.", response=response)
+        return rejected_outcome(
+            f"{prefix} Nothing was changed.", response=response, error_text=error_text, category=category
+        )
     return ambiguous_outcome(f"{prefix} {UNKNOWN_EFFECT_MESSAGE}", response)
 
 

@@ -105,7 +105,10 @@ class Linear(Provider):
         done = observation.seen is ObservedState.DESIRED
         readings = (("done" if done else "running", observation.summary),)
         return Verification(
-            VerificationStatus.SATISFIED if done else VerificationStatus.NOT_YET, observation.summary, readings
+            VerificationStatus.SATISFIED if done else VerificationStatus.NOT_YET,
+            observation.summary,
+            readings,
+            cause=observation.cause,
         )
 
     @always_returns_check_result

@@ -65,7 +65,7 @@ def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> Any:
     try:
         entity = dig(run_query(access, query, {"id": entity_id}, f"This step's {kind}"), kind)
     except AccessDeniedError as error:
-        if NOT_FOUND_RE.search(str(error)):
+        if error.cause and NOT_FOUND_RE.search(error.cause.provider_message):
             return None
         raise
     if entity is not None and dig(entity, "id") != entity_id:

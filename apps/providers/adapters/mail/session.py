@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from urllib.parse import urlsplit
 
 from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause
 from rollback_portal.sdk.http_client import NotSentError, exchange_listener
 from rollback_portal.sdk.network import certificates, egress_policy
 from rollback_portal.sdk.network.sockets import open_socket
@@ -127,5 +127,8 @@ def _classify_error(server_name: str, error: smtplib.SMTPResponseException) -> N
     """Return AccessDeniedError for a permanent failure (5xx), and NotSentError for a temporary one."""
     message = f"{server_name} returned {error.smtp_code}: “{format_reply(error.smtp_error)}”."
     if isinstance(error, smtplib.SMTPAuthenticationError) and error.smtp_code >= 500:
-        return AccessDeniedError(f"{message} Check the username and password. Many providers require an app password.")
+        return AccessDeniedError(
+            f"{message} Check the username and password. Many providers require an app password.",
+            cause=ErrorCause(ErrorCategory.CREDENTIALS, error.smtp_code, format_reply(error.smtp_error)),
+        )
     return AccessDeniedError(message) if error.smtp_code >= 500 else NotSentError(message)

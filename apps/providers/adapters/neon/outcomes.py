@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
@@ -51,7 +51,10 @@ def classify_response(
     if _get_error_code(response).endswith("LIMIT_EXCEEDED"):
         message = f"Could not {operation}: Neon plan limit reached.{quoted_error} Nothing was changed."
         return rejected_outcome(
-            f"{message} Delete unused branches or snapshots, or upgrade the plan.", response=response
+            f"{message} Delete unused branches or snapshots, or upgrade the plan.",
+            response=response,
+            error_text=error_text,
+            category=ErrorCategory.QUOTA,
         )
     return classify_error_response(response, operation, error_text)
 

@@ -225,7 +225,7 @@ class Neon(Provider):
             if progress.FAILURE_READING_KEY in observation.readings
             else VerificationStatus.NOT_YET
         )
-        return Verification(verification_status, observation.summary, lines)
+        return Verification(verification_status, observation.summary, lines, cause=observation.cause)
 
     @always_returns_check_result
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

@@ -125,7 +125,7 @@ def _classify_error(response: Response, error_text: str, operation: str) -> Outc
             f"Could not {operation}: your PagerDuty plan does not include this feature (“{error_text}”). "
             "Nothing was changed. Complete this step manually, or contact PagerDuty to enable the feature."
         )
-        return rejected_outcome(message, response=response)
+        return rejected_outcome(message, response=response, error_text=error_text)
     if (
         response.status == 400
         and response.body

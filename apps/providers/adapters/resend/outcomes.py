@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apps.providers.adapters.resend.client import get_error_name
-from rollback_portal.sdk.contract import Outcome, OutcomeKind
+from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
@@ -32,6 +32,8 @@ def classify_response(response: Response, error_text: str, email_count: int) -> 
             "sent. Upgrade your Resend plan or use another notification channel.",
             needs_operator=True,
             response=response,
+            error_text=error_text,
+            category=ErrorCategory.QUOTA,
         )
     if response.status == 409 and error_name == "concurrent_idempotent_requests":
         message = f"Resend is still processing the same email.{quoted_error} No duplicate was sent."
@@ -47,6 +49,7 @@ def classify_response(response: Response, error_text: str, email_count: int) -> 
         return rejected_outcome(
             f"Resend does not allow this sender to email these recipients (403).{quoted_error} Nothing was "
             "sent. Verify the sender's domain in Resend, or change the sender in the connection.",
+            error_text=error_text,
             response=response,
         )
     return classify_error_response(response, f"send {_format_email_count(email_count)}", error_text)

@@ -182,7 +182,7 @@ class Sentry(Provider):
                 for deploy in paginate(access, path, f"The deploys of {sanitise_text(version)}")
             )
         except AccessDeniedError as error:
-            return Observation(ObservedState.UNREADABLE, f"{error} Check that the release exists.")
+            return Observation(ObservedState.UNREADABLE, f"{error} Check that the release exists.", cause=error.cause)
         if deploy_exists:
             return Observation(ObservedState.DESIRED, "The deploy was found in Sentry.", {"sent": "yes"})
         return Observation(

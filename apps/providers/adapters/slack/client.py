@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import sanitise_text
 
@@ -20,6 +20,16 @@ API = ApiClient(
 RATE_LIMIT_ERRORS = frozenset({"ratelimited", "rate_limited"})
 # Slack documents that these errors may occur after the request was partly applied.
 AMBIGUOUS_ERRORS = frozenset({"fatal_error", "internal_error", "service_unavailable", "request_timeout"})
+CATEGORY_BY_ERROR = {
+    **dict.fromkeys(
+        ("invalid_auth", "not_authed", "token_revoked", "token_expired", "account_inactive"), ErrorCategory.CREDENTIALS
+    ),
+    **dict.fromkeys(
+        ("missing_scope", "not_in_channel", "no_permission", "restricted_action", "ekm_access_denied"),
+        ErrorCategory.PERMISSION,
+    ),
+    "message_limit_exceeded": ErrorCategory.QUOTA,
+}
 ADVICE_BY_ERROR = {
     "channel_not_found": "The app cannot access this channel. Invite the app to the channel.",
     "not_in_channel": "The app is not a member of the channel. Invite the app to the channel.",

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from apps.providers.adapters.slack.client import AMBIGUOUS_ERRORS, RATE_LIMIT_ERRORS, format_error, parse_body
+from apps.providers.adapters.slack.client import (
+    AMBIGUOUS_ERRORS,
+    CATEGORY_BY_ERROR,
+    RATE_LIMIT_ERRORS,
+    format_error,
+    parse_body,
+)
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
@@ -37,4 +43,9 @@ def classify_response(response: Response, error_text: str, channel: str, verb: s
         return retry_later_outcome(f"{message} Nothing was {past_tense}. Try again later.", response)
     if not isinstance(error_code, str) or error_code in AMBIGUOUS_ERRORS:
         return ambiguous_outcome(f"{message} {UNKNOWN_EFFECT_MESSAGE}", response)
-    return rejected_outcome(f"{message} Nothing was {past_tense}.", response=response)
+    return rejected_outcome(
+        f"{message} Nothing was {past_tense}.",
+        response=response,
+        error_text=sanitise_text(error_code),
+        category=CATEGORY_BY_ERROR.get(error_code),
+    )

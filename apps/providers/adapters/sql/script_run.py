@@ -15,6 +15,7 @@ from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
     ConnectionConfig,
+    ErrorCategory,
     Outcome,
     OutcomeKind,
     ProviderError,
@@ -28,6 +29,11 @@ RETRY_AFTER_SECONDS = 5.0
 ROLLED_BACK_MESSAGE = "The transaction was rolled back. Nothing was changed."
 # Lock not available, deadlock, serialization failure, and statement timeout or cancellation.
 TRANSIENT_SQLSTATES = frozenset({"55P03", "40P01", "40001", "57014"})
+CATEGORY_BY_SQLSTATE = {
+    "42501": ErrorCategory.PERMISSION,  # insufficient_privilege
+    "53100": ErrorCategory.QUOTA,  # disk_full
+    "53400": ErrorCategory.QUOTA,  # configuration_limit_exceeded
+}
 
 
 @dataclass
@@ -244,4 +250,4 @@ def _build_failure_outcome(
     client.log(access, f"✕ {text}")
     if sqlstate in TRANSIENT_SQLSTATES or not server_responded:
         return Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)
-    return rejected_outcome(text)
+    return rejected_outcome(text, error_text=error_text, category=CATEGORY_BY_SQLSTATE.get(sqlstate))

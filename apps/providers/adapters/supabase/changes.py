@@ -134,5 +134,5 @@ def _classify_error(response: Response, operation: str, error_text: str) -> Outc
             f"Could not {operation}: your Supabase plan does not allow it (“{error_text}”). Nothing was "
             "changed. Upgrade the plan, or use a database dump."
         )
-        return rejected_outcome(text, response=response)
+        return rejected_outcome(text, response=response, error_text=error_text)
     return classify_error_response(response, operation, error_text)

@@ -101,6 +101,7 @@ def verify_restore_point(observation: Observation) -> Verification:
         VerificationStatus.VIOLATED if failed else VerificationStatus.NOT_YET,
         observation.summary,
         ((line_status, observation.summary),),
+        cause=observation.cause,
     )
 
 

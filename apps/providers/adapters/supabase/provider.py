@@ -184,7 +184,9 @@ class Supabase(Provider):
         try:
             return progress.verify_restore(access, call, attempt)
         except ProviderError as error:
-            return Verification(VerificationStatus.NOT_YET, f"{error} {limits.CONTACT_SUPPORT_MESSAGE}")
+            return Verification(
+                VerificationStatus.NOT_YET, f"{error} {limits.CONTACT_SUPPORT_MESSAGE}", cause=error.cause
+            )
 
     @always_returns_check_result
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

@@ -13,7 +13,16 @@ from urllib.parse import quote
 
 from apps.providers.adapters.teams import cards
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Finding, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    ErrorCategory,
+    ErrorCause,
+    Finding,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
 from rollback_portal.sdk.http_client import NotSentError, Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
@@ -155,7 +164,10 @@ def _fetch_token(access: ConnectionConfig, tenant: str, app_id: str, secret: str
             sanitise_text(dig(response.json(), "error_description")), extract_secrets(access.credentials)
         )
         reason = f"Microsoft rejected the app's credentials ({response.status}): “{error_text}”."
-        raise AccessDeniedError(f"{reason} Check the app ID, app secret and tenant.")
+        raise AccessDeniedError(
+            f"{reason} Check the app ID, app secret and tenant.",
+            cause=ErrorCause(ErrorCategory.CREDENTIALS, response.status, error_text),
+        )
     if not response.ok:
         raise LOGIN_API.build_read_error(login_access, response, "The app's access token")
     token, expires_in = dig(response.json(), "access_token"), dig(response.json(), "expires_in")

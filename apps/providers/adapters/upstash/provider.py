@@ -165,7 +165,7 @@ class Upstash(Provider):
             return super().verify(access, call, attempt)
         observation = self.observe(access, call, attempt)
         if observation.seen is ObservedState.UNREADABLE:
-            return Verification(VerificationStatus.NOT_YET, observation.summary)
+            return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
         if observation.seen is ObservedState.DESIRED:
             return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
         text = f"The keys were deleted. {observation.readings['keys']} new keys have been written since."

@@ -43,6 +43,7 @@ def classify_switch_response(response: Response, error_text: str, call: ActionCa
             "roll back to the previous deployment. Nothing was changed. Choose that deployment, or upgrade "
             "the plan.",
             response=response,
+            error_text=error_text,
         )
     if response.status == 409:
         return ambiguous_outcome(
@@ -64,7 +65,9 @@ def classify_error(access: ConnectionConfig, response: Response, operation: str,
     if response.status == 402:
         quote = f" Error: “{error_text}”." if error_text else ""
         return rejected_outcome(
-            f"Could not {operation}: your Vercel plan does not allow it.{quote} Nothing was changed.", response=response
+            f"Could not {operation}: your Vercel plan does not allow it.{quote} Nothing was changed.",
+            response=response,
+            error_text=error_text,
         )
     return classify_error_response(response, operation, error_text)
 

@@ -44,6 +44,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
@@ -172,7 +173,10 @@ class Vercel(Provider):
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Verify the effect, with one reading per alias or other resource that must change."""
-        return HANDLERS[call.action].verify(access, call, self.observe(access, call, attempt))
+        observation = self.observe(access, call, attempt)
+        if observation.cause:
+            return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
+        return HANDLERS[call.action].verify(access, call, observation)
 
     @always_returns_check_result
     def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

@@ -135,7 +135,7 @@ def verify(access: ConnectionConfig, call: ActionCall, observation: Observation)
     try:
         production = production_state.fetch_production(access)
     except ProviderError as error:
-        return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),))
+        return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),), cause=error.cause)
     return _verify_live(production, deployment_id, str(observation.readings.get("error", "")))
 
 
