@@ -12,6 +12,9 @@ from hatchling.builders.wheel import WheelBuilder
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.data_dir import ROOT
+from tests.providers.test_example_plugin import EXAMPLE, installed_example
+
+__all__ = ["installed_example"]
 
 BUNDLED_FOLDERS = ("apps", "templates", "static", "playbooks")
 SMOKE_SCRIPT = """
@@ -59,6 +62,18 @@ def test_sdk_is_typed_and_importable_without_django_settings(site_packages: Path
     result = subprocess.run([sys.executable, "-c", IMPORT_SDK], env=env, cwd=tmp_path, capture_output=True, text=True)
     assert result.stdout.strip() == str(site_packages / "rollback_portal" / "sdk"), result.stderr
     assert (site_packages / "rollback_portal" / "py.typed").is_file()
+
+
+def test_example_plugin_passes_its_own_tests_against_the_wheel(site_packages: Path, installed_example: Path) -> None:
+    env = {
+        "PYTHONPATH": f"{site_packages}:{installed_example}",
+        "PYTHONSAFEPATH": "1",  # import the installed plugin, not the source in the working directory
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+    }
+    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"]
+    result = subprocess.run(command, env=env, cwd=EXAMPLE, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def test_wheel_requires_locked_versions(site_packages: Path) -> None:

@@ -1,4 +1,4 @@
-"""Describes the Python API of provider packages (docs/add-a-provider.md), and checks a released description.
+"""Describes the provider plugin API (docs/architecture/writing-a-provider.md), and checks a released description.
 
 The check imports each name, so a definition may move or be renamed as long as an alias or a re-export remains.
 """
