@@ -115,7 +115,7 @@ messages:
 
       A recent release briefly disrupted Pulse. We have rolled it back, and the service is back to normal.
 
-      No data was lost, and no action is required.
+      No data was lost. You do not need to do anything.
 
       We are sorry for the disruption.
 

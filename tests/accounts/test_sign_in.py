@@ -130,7 +130,7 @@ def test_password_reset_by_email_ends_old_sessions(ada: Person, settings: Any) -
     path = form.redirect_chain[-1][0]
     new_password = "another horse, another staple"
     response = browser.post(path, {"password1": new_password, "password2": new_password}, follow=True)
-    assert b"Password updated" in response.content
+    assert b"Your password has been" in response.content
     assert old_session.get("/profile/").status_code == 302
     assert Client().post(LOGIN, {"login": ada.email, "password": new_password}).status_code == 302
     assert b"Invalid or expired link" in Client().get(link[1], follow=True).content

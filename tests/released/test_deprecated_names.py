@@ -132,5 +132,5 @@ def test_deprecated_variable_is_the_fallback(monkeypatch: pytest.MonkeyPatch, ne
 
 @pytest.mark.parametrize(("old", "new"), retention.DEPRECATED_RULE_NAMES.items())
 def test_deprecated_retention_rule_name_is_accepted(settings: Any, old: str, new: str) -> None:
-    settings.KEEP_DAYS = [f"{old}=99"]
+    settings.RETENTION_DAYS = [f"{old}=99"]
     assert retention.get_retention_days()[new] == 99
