@@ -1,0 +1,119 @@
+# The manual as a searchable site. bin/docs serves it, and bin/check builds it.
+site_name: Rollback Portal
+site_description: Propose, approve and run rollbacks, with a verifiable audit log.
+site_dir: .data-docs
+dev_addr: 127.0.0.1:8001
+strict: true
+
+hooks:
+  - docs/site_hooks.py
+watch:
+  - CONTRIBUTING.md
+  - STYLE.md
+  - apps/providers/adapters
+exclude_docs: |
+  /*.py
+  /examples/
+  __pycache__/
+
+# In strict mode, every warning fails the build.
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.indexes
+    - navigation.tabs
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: black
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: black
+
+plugins:
+  - search
+
+markdown_extensions:
+  - tables
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}  # the same anchors as GitHub
+  - pymdownx.highlight
+  - pymdownx.superfences:
+      custom_fences:
+        - name: mermaid
+          class: mermaid
+          format: !!python/name:pymdownx.superfences.fence_code_format
+
+nav:
+  - Home: index.md
+  - Tutorial: tutorial.md
+  - Concepts: concepts.md
+  - How-to guides:
+      - Installation:
+          - how-to/install.md
+          - how-to/docker-compose.md
+          - how-to/kubernetes.md
+          - how-to/reverse-proxy.md
+          - how-to/multiple-machines.md
+      - Setup:
+          - how-to/connect-a-provider.md
+          - how-to/single-sign-on.md
+          - how-to/manage-users.md
+          - how-to/notifications.md
+          - how-to/import-data.md
+          - how-to/deploy-gate.md
+          - how-to/status-page.md
+      - Playbooks:
+          - how-to/write-a-playbook.md
+          - how-to/import-a-runbook.md
+          - how-to/automatic-rollbacks.md
+      - Operations:
+          - how-to/monitoring.md
+          - how-to/backup-and-restore.md
+          - how-to/upgrade.md
+          - how-to/rotate-keys.md
+          - how-to/verify-the-audit-log.md
+          - how-to/erase-a-user.md
+  - Providers: []  # filled by docs/site_hooks.py
+  - Reference:
+      - reference/features.md
+      - reference/playbooks.md
+      - reference/api.md
+      - reference/cli.md
+      - reference/commands.md
+      - reference/settings.md
+      - reference/events.md
+      - reference/audit-log.md
+      - reference/security.md
+      - reference/benchmarks.md
+      - reference/deprecations.md
+      - reference/glossary.md
+  - Architecture:
+      - architecture/index.md
+      - architecture/run-lifecycle.md
+      - architecture/invariants.md
+      - architecture/frontend.md
+      - architecture/fault-campaign.md
+      - architecture/writing-a-provider.md
+      - Decision records:
+          - architecture/decisions/0001-postgres-as-source-of-truth.md
+          - architecture/decisions/0002-approver-slots.md
+          - architecture/decisions/0003-approvals-bind-to-plan-hash.md
+          - architecture/decisions/0004-idempotency-classes.md
+          - architecture/decisions/0005-one-fragment-per-audience.md
+          - architecture/decisions/0006-htmx-and-server-rendered-pages.md
+          - architecture/decisions/0007-embedded-servers.md
+  - Contributing:
+      - contributing.md
+      - style.md
