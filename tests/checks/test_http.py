@@ -10,7 +10,7 @@ from apps.checks.http import json_contains, run_check
 def test_path_is_checked_relative_to_public_url(environment):
     result = run_check(environment, {"path": "/projects/demo", "status": 200})
     assert (result.ok, result.status) == (True, 200)
-    assert result.message.startswith("/site/motion-mavericks/projects/demo returned 200 ( ")
+    assert result.message.startswith("/site/motion-mavericks/projects/demo returned 200 (")
     assert result.readings == (("done", "returned 200"),)
 
 

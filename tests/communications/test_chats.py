@@ -191,7 +191,7 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
 
 def test_internal_update_mentions_named_roles(slack, chat, incident, ian, mia, linked_account):
     amy = PersonFactory(organisation=incident.organisation, roles=["admin"])
-    with pytest.raises(InvalidInputError, match="not the id of a group"):
+    with pytest.raises(InvalidInputError, match="Invalid group ID"):
         set_groups(chat, by=amy, groups={"incident-commander": "everybody"})
     set_groups(chat, by=amy, groups={"incident-commander": "S0614TZR7"})
     text = "Heads up, @founder and @incident-commander, but not me@founder.example"

@@ -20,7 +20,7 @@ from tests.accounts.factories import PersonFactory
 
 
 @pytest.fixture
-def notice(incident):
+def notification(incident):
     """A pending message in a thread whose root is already posted."""
     chat = dispatcher.get_incident_chat(incident, incident.organisation_id)
     enqueue_thread_root(chat, incident)

@@ -193,7 +193,7 @@ def test_link_token_is_single_use_and_tenant_scoped(slack, chat, mia, mallory, l
         user=slack.user(MIA),
         command="/rollback",
     )
-    assert "counts as Mia Castellano" in json.loads(slack.send(payload).content)["text"]
+    assert "linked to Mia Castellano" in json.loads(slack.send(payload).content)["text"]
     api = api_client_for(mia, scopes=("read", "write", "approve"))
     (chat_account,) = api.get("/chat-accounts").json()["items"]
     assert api_client_for(mallory).get("/chat-accounts").json()["items"] == []
