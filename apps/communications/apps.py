@@ -38,7 +38,7 @@ class CommunicationsConfig(AppConfig):
 
         Event receivers run after commit. Webhook receivers run once per delivery, in the transaction that accepts it.
         """
-        from apps.communications.chat import buttons, role_mentions
+        from apps.communications.chat import interactions, role_mentions
         from apps.communications.notifications import dispatcher, phone_reports
         from apps.communications.subscribers import mailing
         from apps.providers.connections.webhooks import hook_received
@@ -47,13 +47,13 @@ class CommunicationsConfig(AppConfig):
 
         approved_plan.register_mention_resolver(role_mentions.resolve_step_mentions)  # resolves “@role” in run messages
         event_recorded.connect(dispatcher.handle_event, dispatch_uid="communications.telling")
-        hook_received.connect(buttons.handle_webhook, dispatch_uid="communications.pressing")
+        hook_received.connect(interactions.handle_webhook, dispatch_uid="communications.pressing")
         hook_received.connect(mailing.handle_webhook, dispatch_uid="communications.mailing")
         hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
     def _register_periodic_tasks(self) -> None:
         """Register the periodic tasks that every worker runs, with their intervals in seconds."""
-        from apps.communications.chat import live_messages
+        from apps.communications.chat import incident_channels, live_messages, submissions
         from apps.communications.notifications import (
             alert_paging,
             delivery,
@@ -66,6 +66,9 @@ class CommunicationsConfig(AppConfig):
 
         register_periodic_task("deliver notifications", delivery.deliver_due, interval_seconds=2)
         register_periodic_task("update live chat messages", live_messages.refresh_due, interval_seconds=2)
+        register_periodic_task("create incident channels", incident_channels.create_due_channels, interval_seconds=2)
+        register_periodic_task("plan proposals from chat", submissions.plan_due_proposals, interval_seconds=2)
+        register_periodic_task("delete old chat submissions", submissions.delete_expired, interval_seconds=3600)
         register_periodic_task("page on-call responders", alert_paging.page_on_call, interval_seconds=3)
         register_periodic_task("announce run progress", run_notifications.announce_runs, interval_seconds=2)
         register_periodic_task("notify about stopped runs", stopped_runs.notify_operators, interval_seconds=2)

@@ -1,8 +1,9 @@
-"""Models for chat and paging integrations: linked accounts, self-updating messages and external incidents."""
+"""Models for chat and paging integrations: accounts, live messages, forms, channels and external incidents."""
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
+from django.db.models.functions import Now
 from django.utils import timezone
 
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
@@ -121,3 +122,56 @@ class LinkedIncident(OrganisationRow):
     class Meta:
         db_table = "communications_counterpart"
         constraints = [models.UniqueConstraint(fields=["incident", "connection"], name="one_counterpart_per_system")]
+
+
+class ChatSubmission(OrganisationRow):
+    """A chat form that was applied. The row makes a repeated submission of the same dialog idempotent.
+
+    A rollback proposal keeps its form data in `pending` until a worker has planned it.
+    """
+
+    connection = TenantForeignKey("providers.Connection", related_name="+", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="+", on_delete=models.CASCADE)
+    account = models.CharField(max_length=80)
+    dialog_id = models.CharField(max_length=80)
+    result = models.JSONField(default=dict)  # the message that the dialog shows
+    pending = models.JSONField(default=dict)
+    next_attempt_at = models.DateTimeField(null=True)  # null: nothing left to do
+    created_at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["connection", "account", "dialog_id"], name="one_submission_per_dialog")
+        ]
+        indexes = [
+            models.Index(
+                fields=["next_attempt_at"], name="chat_submissions_due", condition=Q(next_attempt_at__isnull=False)
+            )
+        ]
+
+
+class IncidentChannel(OrganisationRow):
+    """An incident's own chat channel. `reference` is the provider's ID, which is empty until the channel exists."""
+
+    incident = TenantForeignKey("incidents.Incident", related_name="chat_channels")
+    connection = TenantForeignKey("providers.Connection", related_name="+")
+    base_name = models.CharField(max_length=80)
+    name_conflicts = models.PositiveSmallIntegerField(default=0)
+    reference = models.CharField(max_length=120, blank=True)
+    url = models.URLField(max_length=1000, blank=True)
+    attempts = models.PositiveSmallIntegerField(default=0)
+    may_exist = models.BooleanField(default=False)  # a request for the current name has an unknown outcome
+    next_attempt_at = models.DateTimeField(null=True)  # null: created, or given up
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["incident", "connection"], name="one_channel_per_incident")]
+        indexes = [
+            models.Index(
+                fields=["next_attempt_at"], name="incident_channels_due", condition=Q(next_attempt_at__isnull=False)
+            )
+        ]
+
+    @property
+    def name(self) -> str:
+        """The channel's name, with a numeric suffix if the base name was taken."""
+        return f"{self.base_name}-{self.name_conflicts + 1}" if self.name_conflicts else self.base_name

@@ -40,6 +40,11 @@ CHAT_GROUPS_SET = register_event_kind("chat_group.named", "{actor} mapped {roles
 EXTERNAL_INCIDENT_LINKED = register_event_kind("counterpart.named", "{actor} linked {connection} incident {reference}")
 CHAT_LINKED = register_event_kind("chat_account.linked", "{actor} linked chat account {account} in {place}")
 CHAT_UNLINKED = register_event_kind("chat_account.ended", "{actor} unlinked chat account {account} in {place}")
+CHAT_CHANNEL_CREATED = register_event_kind("chat_channel.created", "Created channel #{channel} in {connection}.{note}")
+CHAT_CHANNEL_FAILED = register_event_kind(
+    "chat_channel.failed",
+    "Could not set up channel #{channel} in {connection}, so messages stay in the incident's thread. {reason}",
+)
 DEVICE_ADDED = register_event_kind("device.added", "{actor} enabled push notifications on {device}")
 DEVICE_REMOVED = register_event_kind("device.ended", "Push notifications for {name} were disabled on {device}{because}")
 SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "Update queued for email delivery to {readers}")

@@ -9,6 +9,8 @@ from django.utils import timezone
 from apps.communications.chat_models import (
     ChatAccount,
     ChatGroup,
+    ChatSubmission,
+    IncidentChannel,
     LinkedIncident,
     LiveMessage,
     LiveMessageKind,
@@ -23,8 +25,10 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 __all__ = [
     "ChatAccount",
     "ChatGroup",
+    "ChatSubmission",
     "Component",
     "Device",
+    "IncidentChannel",
     "Link",
     "LinkedIncident",
     "LiveMessage",

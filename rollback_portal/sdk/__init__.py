@@ -5,6 +5,7 @@ Subclass `Provider`, and implement the capability protocols that apply. Helpers 
 """
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient
+from rollback_portal.sdk.capabilities.app_manifest import AppManifest, SupportsAppManifest
 from rollback_portal.sdk.capabilities.backups import Backup, SupportsBackups, SupportsHistoricalCounts
 from rollback_portal.sdk.capabilities.chat import (
     Button,
@@ -14,6 +15,8 @@ from rollback_portal.sdk.capabilities.chat import (
     SupportsChat,
     SupportsMentionByEmail,
 )
+from rollback_portal.sdk.capabilities.chat_channels import SupportsChannels
+from rollback_portal.sdk.capabilities.chat_forms import SupportsDialogs
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource, SupportsDiscovery
 from rollback_portal.sdk.capabilities.hosting import (
     HostedDeployment,
@@ -65,6 +68,7 @@ __all__ = [
     "Action",
     "ActionCall",
     "ApiClient",
+    "AppManifest",
     "AttemptContext",
     "Backup",
     "Button",
@@ -97,9 +101,12 @@ __all__ = [
     "ResolvedParameters",
     "Reversibility",
     "Risk",
+    "SupportsAppManifest",
     "SupportsBackups",
     "SupportsBounceReports",
+    "SupportsChannels",
     "SupportsChat",
+    "SupportsDialogs",
     "SupportsDiscovery",
     "SupportsHistoricalCounts",
     "SupportsHosting",

@@ -125,6 +125,8 @@ class AttemptContext:
     their name, and actions that overwrite data require it. `run_started_at` serves for copies without a name. For an
     action with `keeps_copy`, `baseline_readings` holds the readings observed before the step's first attempt (None
     until then); anything listed there was not created by the step.
+
+    No attempt is older than `run_started_at`, so a search for the marker can stop there.
     """
 
     idempotency_key: str

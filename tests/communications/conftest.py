@@ -34,6 +34,7 @@ def chat(environment):
 
 @pytest.fixture
 def slack(chat, provider_simulators):
+    provider_simulators.update_settings("slack", trigger_seconds=60)  # independent of the test machine's speed
     return Workspace(provider_simulators, chat)
 
 

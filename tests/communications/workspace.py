@@ -1,4 +1,4 @@
-"""Test driver for a simulated Slack workspace: messages, buttons and slash commands."""
+"""Test driver for a simulated Slack workspace: messages, buttons, slash commands and modals."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 
 from django.http import HttpResponse
 from django.test import Client
+from slack_sdk.models.views import View
 from slack_sdk.signature import SignatureVerifier
 
 from apps.communications.chat import live_messages
@@ -60,11 +61,45 @@ class Workspace:
         payload: dict[str, Any] = self.simulators.run_action("slack", "press", **params)
         return payload
 
-    def type(self, command: str, name: str) -> dict[str, Any]:
-        """Return Slack's payload for a slash command."""
-        params = {"organisation": TEAM, "channel": "general", "user": self.user(name), "command": command}
-        payload: dict[str, Any] = self.simulators.run_action("slack", "command", **params)
-        return payload
+    def type(self, text: str, name: str = MIA, channel: str = "general", **options: Any) -> dict[str, Any]:
+        """Return Slack's payload for `/rollback <text>`."""
+        return self.act("command", channel=channel, user=self.user(name), command="/rollback", text=text, **options)
+
+    def act(self, action_name: str, **params: Any) -> dict[str, Any]:
+        """Run one of the simulator's control actions in this workspace."""
+        result: dict[str, Any] = self.simulators.run_action("slack", action_name, organisation=TEAM, **params)
+        return result
+
+    def run(self, text: str, channel: str = "general") -> dict[str, Any]:
+        """Send Mia's slash command and return the ephemeral response, which is empty if a modal opened."""
+        response = self.send(self.type(text, channel=channel))
+        assert response.status_code == 200
+        return json.loads(response.content or "{}")
+
+    @property
+    def modal(self) -> dict[str, Any]:
+        """The topmost open modal, whose view slack_sdk has validated."""
+        modal: dict[str, Any] = [modal for modal in self.state["modals"].values() if modal["is_open"]][-1]
+        View(**modal["view"]).validate_json()
+        return modal
+
+    @property
+    def inputs(self) -> dict[str, Any]:
+        """The input elements of the topmost modal, by field name."""
+        return {block["block_id"]: block["element"] for block in self.modal["view"]["blocks"] if "element" in block}
+
+    def fill(self, **values: str) -> dict[str, Any]:
+        """Return Slack's payload for submitting the topmost modal with these values."""
+        return self.act("submit", view=self.modal["id"], values=values)
+
+    def submit(self, payload: dict[str, Any] | None = None, **values: str) -> dict[str, Any]:
+        """Submit the topmost modal, apply the portal's response to it and return that response."""
+        payload = payload or self.fill(**values)
+        response: dict[str, Any] = json.loads(self.send(payload).content)
+        if "view" in response:
+            View(**response["view"]).validate_json()
+        self.act("respond", view=payload["view"]["id"], response=response)
+        return response
 
     def send(self, payload: dict[str, Any], *, secret: str = SECRET, age: float = 0) -> HttpResponse:
         """Post an interaction to the portal, signed with the official SDK."""

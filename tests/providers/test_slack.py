@@ -1,6 +1,7 @@
 """Slack adapter: messages are identified by a marker and never reposted after an ambiguous outcome."""
 
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -138,6 +139,31 @@ def test_older_pages_are_searched_too(
             "slack", "say", organisation="motion-mavericks", channel="incidents", text=f"Noise {number}"
         )
     assert slack.observe(access, POST, attempt_context).seen is ObservedState.DESIRED
+
+
+@pytest.mark.parametrize(
+    ("call", "cursor", "page_age_hours", "state"),
+    [
+        (POST, "more", 0, ObservedState.UNREADABLE),
+        (POST, "", 0, ObservedState.UNREADABLE),
+        (POST, "more", 2, ObservedState.OTHER),
+        (ActionCall("reply", {"thread": "1.2", "text": "Done"}), "more", 2, ObservedState.UNREADABLE),
+    ],
+)
+def test_message_is_absent_only_if_the_search_covered_the_whole_run(
+    call: ActionCall,
+    cursor: str,
+    page_age_hours: int,
+    state: ObservedState,
+    slack: Provider,
+    serve: Serve,
+    attempt_context: AttemptContext,
+) -> None:
+    started_at = datetime(2026, 8, 18, tzinfo=UTC)
+    message = {"ts": f"{(started_at - timedelta(hours=page_age_hours)).timestamp():.6f}", "text": "Noise"}
+    page = {"ok": True, "messages": [message], "has_more": True, "response_metadata": {"next_cursor": cursor}}
+    server = serve_slack_methods(serve, conversations_history=page, conversations_replies=page)
+    assert slack.observe(build_access(server), call, replace(attempt_context, run_started_at=started_at)).seen is state
 
 
 def test_post_only_endpoint_is_sufficient(slack: Provider, serve: Serve, attempt_context: AttemptContext) -> None:

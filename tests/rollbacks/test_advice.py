@@ -7,7 +7,7 @@ import pytest
 from apps.playbooks.definition.vocabulary import Symptom
 from apps.playbooks.matrix.matrix import Symptoms
 from apps.rollbacks.advice.advisor import assess_incident, get_default_answers
-from apps.rollbacks.views.playbook_picker import list_available
+from apps.rollbacks.planning.available_playbooks import list_available
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

@@ -347,6 +347,7 @@ CONNECTIONS = {
     "api:list_providers": api_read(),
     "api:list_connections": api_read(SEE_INTERNAL),
     "api:get_connection": api_read(SEE_INTERNAL),
+    "api:get_app_manifest": api_read(SEE_INTERNAL),
     "api:create_connection": api_write(ADMINISTER, scopes=ADMIN, body={
         "name": "Another", "provider": "vercel", "settings": {"project_id": "prj_1"}, "credentials": {"token": "t"},
     }),

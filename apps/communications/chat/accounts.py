@@ -23,7 +23,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.models import ChatAccount, Notification
+from apps.communications.models import ChatAccount, IncidentChannel, Notification
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.providers.connections import credentials
@@ -39,9 +39,9 @@ SALT = "communications.chat-account"
 SIGNER = signing.TimestampSigner(salt=SALT, sep=".")
 TOKEN_TTL = timedelta(minutes=15)
 LINK_TTL = timedelta(days=90)
-TOKEN_EXPIRED_MESSAGE = "This link is invalid or has expired. Click the button in the chat again to get a new link."  # noqa: S105
+TOKEN_EXPIRED_MESSAGE = "This link is invalid or has expired. Type /rollback link in the chat to get a new link."  # noqa: S105
 ALREADY_LINKED_MESSAGE = "This chat account is already linked to another user. They can unlink it from their profile."
-TOKEN_USED_MESSAGE = "This link has already been used. Click the button in the chat again to get a new link."  # noqa: S105
+TOKEN_USED_MESSAGE = "This link has already been used. Type /rollback link in the chat to get a new link."  # noqa: S105
 
 
 @dataclass(frozen=True)
@@ -207,6 +207,11 @@ def get_recipient_label(notification: Notification) -> str:
         return ""
     if notification.channel in ("", notification.connection.settings.get("channel")):
         return notification.channel
+    incident_channels = IncidentChannel.objects.filter(
+        incident=notification.incident_id, reference=notification.channel
+    )
+    if notification.incident_id and (incident_channel := incident_channels.first()):
+        return f"#{incident_channel.name}"
     chat_accounts = ChatAccount.objects.filter(
         organisation_id=notification.organisation_id, account=notification.channel
     )

@@ -1,17 +1,10 @@
-"""Handles chat buttons and slash commands. Votes, where allowed in chat, get the same checks as on the web.
-
-Everything runs in the transaction that accepts the webhook delivery, so it happens exactly once. The user gets an
-ephemeral reply.
-"""
+"""Approve and Reject buttons in chat. Votes, where allowed in chat, get the same checks as on the web."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.urls import reverse
 
 from apps.accounts import mfa_policy
 from apps.approvals.models import ApprovalRequest
@@ -19,7 +12,6 @@ from apps.approvals.requests import lifecycle
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.matching import is_production
 from apps.communications.chat import accounts
-from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.deployments.production.account_usage import reaches_production
 from apps.providers.models import Connection
@@ -88,36 +80,14 @@ def build_reply(text: str) -> Message:
     return Message(body, buttons=(Button("Open in portal", READ, url=url),))
 
 
-def handle_webhook(
-    sender: Any, *, connection: Connection, delivery: str, payload: Mapping[str, Any], **_: Any
-) -> str | None:
-    """Handle a chat interaction. Return the response body for a slash command, otherwise None."""
-    provider = get_chat_provider(connection)
-    interaction = provider.parse_interaction(payload) if provider else None
-    if provider is None or interaction is None or not interaction.user:
-        return None
-    if interaction.command:
-        return provider.render_command_response(build_reply(_describe_account_link(connection, interaction)))
-    if interaction.action in VOTE_CONFIRMATIONS:
-        text = _cast_vote(connection, interaction)
-        enqueue(
-            connection,
-            text,
-            reason=f"pressed:{delivery}"[:120],
-            channel=interaction.channel,
-            recipients=[interaction.user],
-        )
-    return None
-
-
-def _describe_account_link(connection: Connection, interaction: ChatInteraction) -> str:
-    """Return a reply that names the linked person, or explains how to link the account."""
-    if person := accounts.find_linked_person(connection, interaction):
-        profile_url = settings.BASE_URL + reverse("accounts:profile")
-        return f"This chat account is linked to {person.name}. You can unlink it in your profile: {profile_url}"
-    return (
-        "This chat account is not linked to the portal. Link your account: "
-        f"{accounts.build_link_url(connection, interaction)}"
+def handle_vote(connection: Connection, interaction: ChatInteraction, delivery: str) -> None:
+    """Cast the vote of a pressed button, and queue an ephemeral reply with the result."""
+    enqueue(
+        connection,
+        _cast_vote(connection, interaction),
+        reason=f"pressed:{delivery}"[:120],
+        channel=interaction.channel,
+        recipients=[interaction.user],
     )
 
 

@@ -170,9 +170,9 @@ def build_card(notification: Notification, kind: str) -> tuple[Message, bool]:
         incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
         is_internal = _is_internal_chat(notification.required_connection)
         card = (
-            replace(_build_internal_card(incident), mentions=tuple(notification.mentions))
+            replace(build_internal_card(incident), mentions=tuple(notification.mentions))
             if is_internal
-            else _build_public_card(incident)
+            else build_public_card(incident)
         )
         return card, incident.state == IncidentState.RESOLVED
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
@@ -223,7 +223,9 @@ def _is_internal_chat(connection: Connection) -> bool:
     return not external_routes.exists()
 
 
-def _build_internal_card(incident: Incident) -> Message:
+def build_internal_card(incident: Incident) -> Message:
+    """Build an incident card for the team, with links to the incident's page and its channel."""
+    channel = incident.chat_channels.exclude(url="").first()
     state_label = IncidentState(incident.state).label
     location = f"{incident.service.name}, {incident.environment.name}"
     return Message(
@@ -234,11 +236,14 @@ def _build_internal_card(incident: Incident) -> Message:
             f"Commander: {incident.commander.name if incident.commander else 'unassigned'}",
             *_iter_time_facts(incident),
         ),
-        buttons=(Button("View incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),),
+        buttons=(
+            Button("View incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),
+            *([Button(f"Open #{channel.name}", "open-channel", url=channel.url)] if channel else []),
+        ),
     )
 
 
-def _build_public_card(incident: Incident) -> Message:
+def build_public_card(incident: Incident) -> Message:
     """Build an incident card with only the information that is on the public status page."""
     state = IncidentState(incident.state)
     return Message(

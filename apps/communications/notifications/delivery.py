@@ -125,6 +125,7 @@ def _send(notification: Notification) -> Outcome:
         notification.reason,
         TIMEOUT_SECONDS,
         permit=lambda: _renew_lease(notification),
+        run_started_at=notification.created_at,
     )
     try:
         method = get_send_method(notification)

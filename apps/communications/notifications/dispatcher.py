@@ -24,6 +24,7 @@ from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.slots import format_approvers, join_names
 from apps.communications.chat.buttons import get_request_url
+from apps.communications.chat.incident_channels import request_channel
 from apps.communications.chat.live_messages import schedule_refresh
 from apps.communications.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.communications.models import LiveMessageKind, Notification, Update
@@ -282,9 +283,13 @@ def _on_incident_declared(event: Event) -> int:
     return _start_incident_thread(event.incident) if event.incident else 0
 
 
+@transaction.atomic
 def _start_incident_thread(incident: Incident) -> int:
     chat = get_incident_chat(incident, incident.organisation_id)
-    return enqueue_thread_root(chat, incident) if chat and get_chat_provider(chat) else 0
+    if chat is None or get_chat_provider(chat) is None:
+        return 0
+    request_channel(chat, incident)
+    return enqueue_thread_root(chat, incident)
 
 
 def _on_severity_changed(event: Event) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db.models import Q
 
 from apps.accounts.models import Person
-from apps.communications.models import ChatAccount, Device, Notification, Route, Subscription
+from apps.communications.models import ChatAccount, ChatSubmission, Device, Notification, Route, Subscription
 from apps.communications.notifications import delivery
 from apps.timeline.clock import database_now
 
@@ -13,6 +13,7 @@ from apps.timeline.clock import database_now
 def erase_contact_data(person: Person) -> None:
     """Cancel a person's pending notices and delete their contact data. Sent notices remain, without addresses."""
     ChatAccount.objects.filter(person=person).delete()
+    ChatSubmission.objects.filter(person=person).delete()
     person_filter = Q(person=person) | Q(email__iexact=person.email)
     Subscription.objects.filter(person_filter, organisation=person.organisation_id).delete()
     for route in Route.objects.filter(organisation=person.organisation_id):

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import logging
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from apps.communications.chat import (
+    incident_channels,
     live_messages,
     pagerduty_incidents,
 )
@@ -29,15 +32,20 @@ from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import Message, SupportsChat
+from rollback_portal.sdk.capabilities.chat_channels import SupportsChannels
 from rollback_portal.sdk.contract import (
     AttemptContext,
     ConnectionConfig,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
+    ProviderError,
 )
+
+logger = logging.getLogger(__name__)
 
 REQUEST_CLOSED_MESSAGE = "Not sent: the approval request was already closed."
 MAX_PHONE_ATTEMPTS = 2
@@ -185,32 +193,59 @@ def _get_external_incident_reference(notification: Notification, incident: Incid
 
 
 def _get_chat_method(chat_provider: SupportsChat, config: ConnectionConfig, notification: Notification) -> SendMethod:
-    """Return the method for a chat: an ephemeral message to one user, or a post in the incident's thread."""
+    """Return the method for a chat: an ephemeral message to one user, or a post about the incident."""
     if notification.recipients:
         ephemeral = replace(build_reply(notification.text), channel=notification.channel)
         return SendMethod(
             lambda attempt: chat_provider.post_ephemeral(config, notification.recipients[0], ephemeral, attempt)
         )
-    message = _build_chat_message(notification)
 
     def send(attempt: AttemptContext) -> Outcome:
+        message = _build_chat_message(notification)
+        if incident_channels.route_notification(notification, message.mentions, attempt):
+            message = _build_chat_message(notification)
         outcome = chat_provider.post_message(config, message, attempt)
+        if outcome.kind is OutcomeKind.REJECTED and incident_channels.fall_back_to_thread(notification, attempt):
+            message = _build_chat_message(notification)
+            outcome = chat_provider.post_message(config, message, attempt)
         if outcome.kind is OutcomeKind.REJECTED and message.thread:  # the thread root was deleted
             outcome = chat_provider.post_message(config, replace(message, thread=""), attempt)
-        if outcome.kind is OutcomeKind.SUCCEEDED:
-            live_messages.record_posted_content(notification, message)
-        return outcome
+        if outcome.kind is not OutcomeKind.SUCCEEDED:
+            return outcome
+        live_messages.record_posted_content(notification, message)
+        return replace(outcome, external_url=_fetch_thread_url(chat_provider, config, notification, outcome.evidence))
 
-    return SendMethod(send, lambda attempt: chat_provider.find_message(config, message, attempt))
+    def find_existing(attempt: AttemptContext) -> Observation:
+        observation = chat_provider.find_message(config, _build_chat_message(notification), attempt)
+        if observation.seen is not ObservedState.DESIRED:
+            return observation
+        thread_url = _fetch_thread_url(chat_provider, config, notification, observation.readings)
+        return replace(observation, readings={**observation.readings, "page": thread_url})
+
+    return SendMethod(send, find_existing)
+
+
+def _fetch_thread_url(
+    provider: SupportsChat, config: ConnectionConfig, notification: Notification, evidence: Mapping[str, Any]
+) -> str:
+    """Return the permalink of a posted thread root, or "". A missing link must not fail the delivery."""
+    if not (isinstance(provider, SupportsChannels) and incident_channels.is_thread_root(notification)):
+        return ""
+    try:
+        return provider.fetch_permalink(config, evidence.get("channel") or notification.channel, evidence.get("ts", ""))
+    except ProviderError as error:
+        logger.warning("Could not fetch the permalink of notification %s: %s", notification.pk, error)
+        return ""
 
 
 def _build_chat_message(notification: Notification) -> Message:
-    """Build the chat message. Messages about an incident are posted as replies in its thread."""
+    """Build the chat message. Messages about an incident are replies in its thread, except in its own channel."""
     live_kind = LiveMessage.objects.filter(notification=notification).values_list("kind", flat=True).first()
     plain_message = Message(notification.text, mentions=tuple(notification.mentions))
     message = live_messages.build_card(notification, live_kind)[0] if live_kind else plain_message
     is_thread_root = live_kind == LiveMessageKind.INCIDENT and notification.update_id is None
-    thread = "" if is_thread_root or notification.incident_id is None else _get_thread_reference(notification)
+    is_top_level = is_thread_root or not notification.incident_id or incident_channels.is_in_channel(notification)
+    thread = "" if is_top_level else _get_thread_reference(notification)
     return replace(message, channel=notification.channel, thread=thread, broadcast=notification.update_id is None)
 
 

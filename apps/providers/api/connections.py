@@ -15,9 +15,10 @@ from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.providers import permissions, registry
 from apps.providers.api.provider_schemas import Providers, provider_as_json
-from apps.providers.connections import lifecycle, manual_checks, webhooks
+from apps.providers.connections import app_manifests, lifecycle, manual_checks, webhooks
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
+from rollback_portal.sdk.capabilities.app_manifest import AppManifest
 from rollback_portal.sdk.results import CheckResult
 
 router = Router(tags=["connections"])
@@ -109,6 +110,14 @@ class ConnectionAnswer(Schema):
     remarks: list[str] = Field(description="Notes about the target, such as resources shared with production.")
 
 
+class AppManifestResponse(Schema):
+    """The manifest of the provider app that a connection uses. It contains no credentials."""
+
+    content: str
+    instructions: str
+    create_url: str = Field(description="URL at the provider that creates a new app from the manifest.")
+
+
 class Connections(Schema):
     """A page of connections."""
 
@@ -146,6 +155,14 @@ def get_connection(request: Request, id: str) -> dict[str, Any]:
     """Includes the findings of the latest connection check."""
     permissions.may_see(request.actor).raise_if_denied()
     return connection_as_json(rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id))
+
+
+@router.get("/connections/{id}/manifest", response=AppManifestResponse, summary="Get a connection's app manifest")
+def get_app_manifest(request: Request, id: str) -> AppManifest:
+    """Includes this installation's URLs. All fields are empty if the provider has no app manifest."""
+    permissions.may_see(request.actor).raise_if_denied()
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    return app_manifests.build_manifest(connection) or AppManifest(content="", instructions="", create_url="")
 
 
 @router.patch("/connections/{id}", response=ConnectionAnswer, summary="Update a connection")

@@ -50,14 +50,15 @@ def _list_socket_connection_ids() -> list[UUID]:
         return [
             connection.pk
             for connection in Connection.objects.filter(provider__in=slugs, removed_at=None)
-            if _is_socket_configured(connection)
+            if is_socket_configured(connection)
         ]
     except DatabaseError as error:
         log_database_error(logger, error, "Listing socket connections")
         return []
 
 
-def _is_socket_configured(connection: Connection) -> bool:
+def is_socket_configured(connection: Connection) -> bool:
+    """Return whether a connection to a provider with `SupportsSocketEvents` has the credentials for a socket."""
     provider: Any = registry.get_provider(connection.provider)
     try:
         return bool(provider.has_line(credentials.load_config(connection)))

@@ -10,7 +10,7 @@ import hashlib
 import logging
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache as memoize
@@ -36,8 +36,10 @@ logger = logging.getLogger(__name__)
 
 # Arguments: connection, delivery (its ID), event (its type) and payload. Sent once per delivery, inside the
 # transaction that records it. Receivers must be fast, because some senders time out after three seconds. A receiver may
-# return a string to use as the reply, for senders that show replies to users.
+# return a string to use as the reply, for senders that show replies to users. To call the provider before replying, it
+# returns a `DeferredReply`, which runs after the commit.
 hook_received = Signal()
+DeferredReply = Callable[[], str]
 WINDOW_SECONDS = 60
 MAX_DELIVERIES_PER_WINDOW = 18_000  # 300 per second, 1.5 times the required throughput
 MAX_LABEL_LENGTH = 200  # for a delivery ID or event type
@@ -181,16 +183,25 @@ def _get_decoy_token() -> str:
     return credentials.encrypt({WEBHOOK_SECRET.name: secrets.token_hex(32)}, "decoy")
 
 
-@transaction.atomic
 def _process_delivery(
     connection: Connection, scheme: WebhookScheme, headers: Mapping[str, str], body: bytes, payload: Mapping[str, Any]
 ) -> DeliveryResult:
+    replies = _apply_delivery(connection, scheme, headers, body, payload)
+    reply = replies[0] if replies else scheme.reply(payload)
+    return DeliveryResult(is_new=replies is not None, reply=reply() if callable(reply) else reply)
+
+
+@transaction.atomic
+def _apply_delivery(
+    connection: Connection, scheme: WebhookScheme, headers: Mapping[str, str], body: bytes, payload: Mapping[str, Any]
+) -> list[str | DeferredReply] | None:
+    """Record the delivery and notify the receivers. Return their replies, or None for a duplicate."""
     delivery_id = _clean_label(scheme.identity_of(headers, payload)) or f"sha256:{_hash_body(body)}"
     event = _clean_label(scheme.event_of(headers, payload)) or "something"
     with db_connection.cursor() as cursor:
         cursor.execute(INSERT_DELIVERY_SQL, [new_id(), connection.organisation_id, connection.pk, delivery_id, event])
         if cursor.rowcount == 0:
-            return DeliveryResult(is_new=False, reply=scheme.reply(payload))
+            return None
     provider_name = registry.get_provider(connection.provider).name
     record_event(
         events.WEBHOOK_RECEIVED,
@@ -204,8 +215,7 @@ def _process_delivery(
     receiver_results = hook_received.send(
         Connection, connection=connection, delivery=delivery_id, event=event, payload=payload
     )
-    replies = [reply for _, reply in receiver_results if isinstance(reply, str)]
-    return DeliveryResult(is_new=True, reply=replies[0] if replies else scheme.reply(payload))
+    return [reply for _, reply in receiver_results if isinstance(reply, str) or callable(reply)]
 
 
 def _parse_payload(scheme: WebhookScheme, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:

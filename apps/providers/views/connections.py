@@ -17,7 +17,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import search_queryset
 from apps.accounts.visibility import filter_visible_to
 from apps.providers import permissions, registry
-from apps.providers.connections import lifecycle, webhooks
+from apps.providers.connections import app_manifests, lifecycle, webhooks
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
 from apps.providers.views.forms import (
@@ -66,7 +66,8 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
         lifecycle.check(connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
-    return render(request, "providers/new.html", {"form": form, "provider": provider}, status=status)
+    context = {"form": form, "provider": provider, "app_manifest": app_manifests.build_initial_manifest(provider)}
+    return render(request, "providers/new.html", context, status=status)
 
 
 @require_GET
@@ -145,6 +146,7 @@ def build_detail_context(
         ),
         "remarks": collect_remarks(connection.organisation_id).get(connection.pk, []),
         "hook_url": webhooks.get_webhook_url(connection),
+        "app_manifest": app_manifests.build_manifest(connection),
         "form": form,
         "check_forms": build_check_forms(get_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),

@@ -40,6 +40,7 @@ from apps.rollbacks.planning.applicable_steps import (
     select_steps,
 )
 from apps.rollbacks.planning.approval_rules import predict_start_policy
+from apps.rollbacks.planning.available_playbooks import list_available, list_unavailable
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -48,7 +49,7 @@ from apps.rollbacks.planning.schema_compatibility import (
 )
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.states import FINAL_STATES
-from apps.rollbacks.views.playbook_picker import PlaybookForm, list_available, list_unavailable
+from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 
 

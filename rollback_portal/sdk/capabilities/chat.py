@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Protocol, runtime_checkable
 
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, Outcome
@@ -47,11 +48,32 @@ class Message:
 
 
 @dataclass(frozen=True)
+class FormSubmission:
+    """A submitted form. `dialog_id` stays the same if the user submits again. `values` and `context` are untrusted."""
+
+    dialog_id: str
+    form: str
+    values: Mapping[str, str]
+    context: Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class SharedMessage:
+    """A chat message that a user sent to the portal, as plain text. `author` is the account that posted it."""
+
+    text: str
+    author: str = ""
+    author_name: str = ""
+    posted_at: datetime | None = None
+    url: str = ""
+
+
+@dataclass(frozen=True)
 class ChatInteraction:
-    """A user interaction: a button press (`action`, `value`) or a command (`command`, `arguments`).
+    """A button press (`action`, `value`), a command (`command`, `arguments`), a `submission` or a `shared_message`.
 
     Only `team`, `user` and what the provider itself reports about them can be trusted. `teams` holds the provider's
-    other IDs for the same workspace.
+    other IDs for the same workspace. `trigger` allows one dialog to be opened in response.
     """
 
     team: str
@@ -63,6 +85,9 @@ class ChatInteraction:
     command: str = ""
     arguments: str = ""
     teams: tuple[str, ...] = ()
+    trigger: str = ""
+    submission: FormSubmission | None = None
+    shared_message: SharedMessage | None = None
 
 
 @dataclass(frozen=True)

@@ -23,6 +23,7 @@ MAX_SECTION_LENGTH = 3000
 MAX_TITLE_LENGTH, MAX_FACT_LENGTH, MAX_FACTS, MAX_LINK_LENGTH = 150, 2000, 10, 3000
 OPEN_BUTTON_LABEL = "Open in Rollback Portal"
 USER_ID_RE = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
+MESSAGE_TS_RE = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
 GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")
 RICH_MESSAGE_PARAMETERS = (
     Parameter("title", "Title", required=False, help="Shown above the text. Up to 150 characters."),
@@ -42,6 +43,7 @@ RICH_MESSAGE_PARAMETERS = (
     ),
 )
 _SLACK_LINK_RE = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
+_MARKUP_RE = re.compile(r"<((?:https?:|mailto:|[@#!])[^<>|\s]+)(?:\|([^<>]*))?>")
 
 
 def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
@@ -59,6 +61,11 @@ def format_mentions(mentions: Sequence[str]) -> str:
 def escape_text(text: str) -> str:
     """Escape text so that Slack shows it literally: no <!channel> and no disguised links."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+
+
+def to_plain_text(text: str) -> str:
+    """Convert Slack's links, mentions and escapes to plain text. A labelled link keeps its URL visible."""
+    return _MARKUP_RE.sub(_format_markup, text).replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
 
 
 def format_fact(text: str) -> str:
@@ -118,6 +125,13 @@ def extract_texts(node: Any) -> list[str]:
         return []
     own_texts = [normalise_text(node["text"])] if isinstance(node.get("text"), str) else extract_texts(node.get("text"))
     return own_texts + [text for key in ("fields", "elements") for text in extract_texts(node.get(key))]
+
+
+def _format_markup(match: re.Match[str]) -> str:
+    target, label = match[1], match[2]
+    if target[0] in "@#!":
+        return f"{'#' if target[0] == '#' else '@'}{(label or target[1:]).lstrip('@')}"
+    return f"{label} ({target})" if label and label != target else target
 
 
 def _format_mention(mention_id: str) -> str:

@@ -35,7 +35,7 @@ ADVICE_BY_ERROR = {
     "not_in_channel": "The app is not a member of the channel. Invite the app to the channel.",
     "is_archived": "The channel is archived. Choose a different channel.",
     "missing_scope": "The app is missing a required scope. Add the scope and reinstall the app.",
-    "restricted_action": "Workspace settings do not allow this app to post in the channel.",
+    "restricted_action": "Workspace settings do not allow this app to do this.",
     "invalid_auth": "The bot token is invalid. Enter a valid token.",
     "not_authed": "The bot token is invalid. Enter a valid token.",
     "token_revoked": "The bot token was revoked. Enter a new token.",
@@ -49,6 +49,9 @@ ADVICE_BY_ERROR = {
     "thread_not_found": "Thread not found. Check the channel and thread timestamp.",
     "cannot_reply_to_message": "This message does not allow replies. Post to the channel instead.",
     "invalid_blocks": "The message blocks are invalid.",
+    "expired_trigger_id": "The request took longer than Slack's three-second limit.",
+    "exchanged_trigger_id": "A form was already opened for this request.",
+    "name_taken": "A channel with this name already exists.",
     "ekm_access_denied": "A workspace administrator has suspended posting.",
 }
 

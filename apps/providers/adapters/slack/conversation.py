@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.adapters.slack import conversation_blocks, outcomes, webhooks
+from apps.providers.adapters.slack import conversation_blocks, interactions, outcomes
 from apps.providers.adapters.slack.client import API, call_read_method
 from apps.providers.adapters.slack.search import find_by_marker, resolve_channel_id
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
@@ -28,9 +28,7 @@ class SlackChatMixin:
 
         def observe_message() -> Observation:
             text = str(conversation_blocks.build_payload("", message, "")["text"])
-            return find_by_marker(
-                access, _get_channel(access, message), attempt.marker, text, message.thread
-            ).as_observation()
+            return find_by_marker(access, _get_channel(access, message), attempt, text, message.thread).as_observation()
 
         return capture_observation(self, "a message", observe_message)
 
@@ -60,8 +58,8 @@ class SlackChatMixin:
         )
 
     def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
-        """Parse a button click or slash command from a webhook payload."""
-        return webhooks.parse_interaction(payload)
+        """Parse the user interaction in a webhook payload."""
+        return interactions.parse_interaction(payload)
 
     def render_command_response(self, message: Message) -> str:
         """Return the JSON body of an ephemeral response to a slash command."""

@@ -36,7 +36,7 @@ def build_payload(channel: str, message: Message, marker: str) -> dict[str, Any]
         "text": "\n".join(
             filter(None, (escape_text(message.title[:MAX_TITLE_LENGTH]), text))
         ),  # shown in notifications
-        "blocks": [block.to_dict() for block in _iter_blocks(message)],
+        "blocks": [block.to_dict() for block in iter_blocks(message)],
         "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": marker}},
     }
 
@@ -72,7 +72,8 @@ def escape_and_truncate(text: str, limit: int) -> str:
     return escape_text("".join(characters)) + "…"
 
 
-def _iter_blocks(message: Message) -> Iterator[Block]:
+def iter_blocks(message: Message) -> Iterator[Block]:
+    """Yield the message's blocks. A message with only text has none."""
     if not (message.title or message.facts or message.buttons):
         return
     if message.title:

@@ -1,20 +1,27 @@
-"""Maps Slack's response to a message request to an outcome, based on `ok` since errors also return 200."""
+"""Maps Slack's response to a write request to an outcome, based on `ok` since errors also return 200."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
 from apps.providers.adapters.slack.client import (
     AMBIGUOUS_ERRORS,
+    API,
     CATEGORY_BY_ERROR,
     RATE_LIMIT_ERRORS,
     format_error,
     parse_body,
 )
-from rollback_portal.sdk.contract import Outcome, OutcomeKind
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
     ambiguous_outcome,
+    capture_outcome,
     classify_error_response,
+    dig,
     rejected_outcome,
     retry_later_outcome,
     sanitise_text,
@@ -27,25 +34,52 @@ def classify_response(response: Response, error_text: str, channel: str, verb: s
     if not response.ok:
         return classify_error_response(response, f"{verb} the message in {sanitise_text(channel)}", error_text)
     body = parse_body(response)
+    if body is None or not body["ok"]:
+        return _classify_failure(response, body, "the message", f"Nothing was {past_tense}.")
+    channel_id, ts = sanitise_text(body.get("channel") or channel), sanitise_text(body.get("ts"))
+    message = f"Message {past_tense} in Slack channel {sanitise_text(channel)}."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"channel": channel_id, "ts": ts})
+
+
+def call_write_method(
+    provider: Any,
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    method: str,
+    arguments: Mapping[str, Any],
+    operation: str,
+) -> Outcome:
+    """Call a `views.*` or `conversations.*` method once. `operation` completes "the request to …".
+
+    The evidence holds the `channel` ID from the response or, if Slack reports a failure, its `error` code.
+    """
+
+    def send_request() -> Outcome:
+        response = API.mutate(access, attempt, "POST", f"/api/{method}", body=arguments)
+        if not response.ok:
+            return classify_error_response(response, operation, API.extract_error_text(access, response))
+        body = parse_body(response)
+        if body is None or not body["ok"]:
+            outcome = _classify_failure(response, body, f"the request to {operation}", "")
+            return replace(outcome, evidence={"error": sanitise_text(dig(body, "error"))})
+        evidence = {"channel": sanitise_text(dig(body, "channel", "id"))}
+        return Outcome(OutcomeKind.SUCCEEDED, f"Slack accepted the request to {operation}.", evidence=evidence)
+
+    return capture_outcome(provider, method, send_request)
+
+
+def _classify_failure(response: Response, body: dict[str, Any] | None, subject: str, unchanged: str) -> Outcome:
+    """Classify a 2xx response that is not a success. `unchanged` states what a rejection left untouched."""
     if body is None:
         return ambiguous_outcome(
-            f"Slack returned {response.status} with an invalid response body. {UNKNOWN_EFFECT_MESSAGE}",
-            response,
+            f"Slack returned {response.status} with an invalid response body. {UNKNOWN_EFFECT_MESSAGE}", response
         )
-    if body["ok"]:
-        channel_id, ts = sanitise_text(body.get("channel") or channel), sanitise_text(body.get("ts"))
-        evidence = {"channel": channel_id, "ts": ts}
-        message = f"Message {past_tense} in Slack channel {sanitise_text(channel)}."
-        return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence)
-    error_code = body.get("error")
-    message = format_error("the message", body)
-    if isinstance(error_code, str) and error_code in RATE_LIMIT_ERRORS:
-        return retry_later_outcome(f"{message} Nothing was {past_tense}. Try again later.", response)
+    error_code, message = body.get("error"), format_error(subject, body)
     if not isinstance(error_code, str) or error_code in AMBIGUOUS_ERRORS:
         return ambiguous_outcome(f"{message} {UNKNOWN_EFFECT_MESSAGE}", response)
+    message = f"{message} {unchanged}".strip()
+    if error_code in RATE_LIMIT_ERRORS:
+        return retry_later_outcome(f"{message} Try again later.", response)
     return rejected_outcome(
-        f"{message} Nothing was {past_tense}.",
-        response=response,
-        error_text=sanitise_text(error_code),
-        category=CATEGORY_BY_ERROR.get(error_code),
+        message, response=response, error_text=sanitise_text(error_code), category=CATEGORY_BY_ERROR.get(error_code)
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.providers.adapters.slack.channels import CREATE_SCOPE_BY_VISIBILITY, INCIDENT_CHANNELS
 from apps.providers.adapters.slack.client import API, call_read_method, format_error, parse_body
 from apps.providers.adapters.slack.search import resolve_channel_id
 from rollback_portal.sdk.api_client import AccessDeniedError
@@ -34,19 +35,24 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
     findings = [
         Finding("ok", sign_in_message, "sign-in"),
         *_check_token_type(access),
-        *_check_scopes(response.headers.get("x-oauth-scopes", "")),
+        *_check_scopes(access, response.headers.get("x-oauth-scopes", "")),
     ]
     return [*findings, *_check_channel(access, access.settings.get("channel", "")), *_check_signing_secret(access)]
 
 
-def _check_scopes(scopes_header: str) -> list[Finding]:
+def _check_scopes(access: ConnectionConfig, scopes_header: str) -> list[Finding]:
     scopes = {scope.strip() for scope in scopes_header.split(",") if scope.strip()}
     if not scopes:
         message = "Slack did not return the app's scopes. Posting requires chat:write."
         return [Finding("ok", message, "rights")]
     if "chat:write" not in scopes:
         return [Finding("error", "The bot cannot post because the app is missing the chat:write scope.", "rights")]
-    return [Finding("ok", "The bot can post, reply and edit its messages (chat:write).", "rights")]
+    findings = [Finding("ok", "The bot can post, reply and edit its messages (chat:write).", "rights")]
+    create_scope = CREATE_SCOPE_BY_VISIBILITY.get(access.settings.get(INCIDENT_CHANNELS.name, ""))
+    if create_scope and create_scope not in scopes:
+        message = f"A channel per incident requires the {create_scope} scope. Until it is added, incidents use threads."
+        findings.append(Finding("warning", message, "incident-channels"))
+    return findings
 
 
 def _check_token_type(access: ConnectionConfig) -> list[Finding]:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from apps.providers.adapters.slack import blocks, channels, message_update, outcomes, preflight, socket_mode
+from apps.providers.adapters.slack import blocks, channels, manifest, message_update, outcomes, preflight, socket_mode
 from apps.providers.adapters.slack.client import API
 from apps.providers.adapters.slack.conversation import SlackChatMixin
+from apps.providers.adapters.slack.modals import SlackDialogMixin
 from apps.providers.adapters.slack.search import EVENT_TYPE, find_by_marker, resolve_channel_id
 from apps.providers.adapters.slack.webhooks import SlackHook
+from rollback_portal.sdk.capabilities.app_manifest import AppManifest
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.inbound_events import DeliveryHandler, ShouldContinue
 from rollback_portal.sdk.contract import (
@@ -33,7 +34,6 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 
-MESSAGE_TS_RE = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
 CHANNEL_PARAMETER = Parameter(
     "channel", "Channel", required=False, help="The channel ID or name. Defaults to the connection's channel."
 )
@@ -76,7 +76,7 @@ UPDATE = replace(
 )
 
 
-class Slack(SlackChatMixin, Provider):
+class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provider):
     """Adapter for one Slack workspace, acting as an app's bot."""
 
     slug = "slack"
@@ -89,6 +89,7 @@ class Slack(SlackChatMixin, Provider):
             help="The default channel for messages. A channel ID is recommended.",
             placeholder="C0123456789",
         ),
+        channels.INCIDENT_CHANNELS,
     )
     credentials = (
         Field(
@@ -121,7 +122,7 @@ class Slack(SlackChatMixin, Provider):
         if errors := super().problems(call):
             return errors
         ts_parameter = "message" if call.action == UPDATE.name else "thread"
-        if call.action != POST.name and not MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
+        if call.action != POST.name and not blocks.MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
             return (f"“{ts_parameter}” must be a Slack message timestamp, such as 1712345678.000100.",)
         return blocks.validate_message(call.parameters)
 
@@ -141,7 +142,7 @@ class Slack(SlackChatMixin, Provider):
         if not attempt:
             return Observation(ObservedState.OTHER, "The message has not been posted.", {"message": "absent"})
         text, thread = blocks.build_content(call.parameters)["text"], call.parameters.get("thread") or ""
-        return find_by_marker(access, _get_channel(access, call), attempt.marker, text, thread).as_observation()
+        return find_by_marker(access, _get_channel(access, call), attempt, text, thread).as_observation()
 
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -182,6 +183,10 @@ class Slack(SlackChatMixin, Provider):
     ) -> None:
         """Run one Socket Mode connection until it closes or should stop. Raises ProviderError."""
         socket_mode.listen(access, handle_delivery, should_continue)
+
+    def build_app_manifest(self, webhook_url: str) -> AppManifest:
+        """Return the manifest of a Slack app with every feature and scope that the adapter uses."""
+        return manifest.build_manifest(webhook_url)
 
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""

@@ -5,19 +5,21 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any
 
-from apps.providers.adapters.slack.blocks import USER_ID_RE, normalise_text
+from apps.providers.adapters.slack.blocks import MESSAGE_TS_RE, USER_ID_RE, normalise_text
 from apps.providers.adapters.slack.client import MissingScopeError, call_read_method
 from rollback_portal.sdk.api_client import AccessDeniedError, Query
-from rollback_portal.sdk.contract import ConnectionConfig, Observation, ObservedState, ProviderError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 EVENT_TYPE = "rollback_portal"
 PAGE_SIZE, MAX_HISTORY_PAGES = 200, 5  # history is newest first
 MAX_THREAD_PAGES = 25  # threads are oldest first
 MAX_CHANNEL_LIST_PAGES = 10
+MAX_CLOCK_SKEW = timedelta(minutes=15)  # between the portal and Slack
 _CHANNEL_ID_RE = re.compile(r"[CGD][A-Z0-9]{2,}\Z")
 
 
@@ -49,10 +51,13 @@ class SearchResult:
         )
 
 
-def find_by_marker(access: ConnectionConfig, channel: str, marker: str, text: str, thread: str = "") -> SearchResult:
-    """Search a channel's latest messages, or a thread, for the marker. Errors are returned as UNREADABLE."""
+def find_by_marker(
+    access: ConnectionConfig, channel: str, attempt: AttemptContext, text: str, thread: str = ""
+) -> SearchResult:
+    """Search a channel or a thread for the attempt's marker. An error or an incomplete search is UNREADABLE."""
     try:
-        return _scan_messages(_iter_messages(access, resolve_channel_id(access, channel), thread), marker, text)
+        messages = _iter_messages(access, resolve_channel_id(access, channel), thread, attempt.run_started_at)
+        return _scan_messages(messages, attempt.marker, text)
     except ProviderError as error:
         return SearchResult(SearchStatus.UNREADABLE, str(error))
 
@@ -89,30 +94,33 @@ def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
     if USER_ID_RE.match(name):
         return str(dig(call_read_method(access, "conversations.open", {"users": name}), "channel", "id"))
     try:
-        matching_id = _find_channel_id(access, name, "public_channel,private_channel")
+        matching_channel = find_channel(access, name, "public_channel,private_channel")
     except MissingScopeError:  # private channels need groups:read, and without it the whole request fails
-        matching_id = _find_channel_id(access, name, "public_channel")
-    if matching_id:
-        return matching_id
+        matching_channel = find_channel(access, name, "public_channel")
+    if matching_channel:
+        return str(matching_channel["id"])
     raise ProviderError(
         f"Slack channel “{name}” not found. Enter the channel ID instead. Finding a private channel by name "
         "requires the groups:read scope."
     )
 
 
-def _find_channel_id(access: ConnectionConfig, name: str, channel_types: str) -> str:
-    """Return the id of the named channel among these types, or "". Raises ProviderError."""
+def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dict[str, Any] | None:
+    """Return the active channel with this name among these types, or None if there is none.
+
+    Raises ProviderError, also if the list is too long to search completely.
+    """
     cursor = ""
     for _ in range(MAX_CHANNEL_LIST_PAGES):
         query: dict[str, str | int | None] = {"limit": 1000, "exclude_archived": "true", "cursor": cursor}
         body = call_read_method(access, "conversations.list", {**query, "types": channel_types})
         for channel in dig(body, "channels") or []:
-            if dig(channel, "name") == name and isinstance(matching_id := dig(channel, "id"), str):
-                return matching_id
+            if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
+                return dict(channel)
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
         if not cursor:
-            break
-    return ""
+            return None
+    raise ProviderError(f"The workspace has too many channels to find “{name}” by name. Use the channel ID.")
 
 
 def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchResult:
@@ -127,8 +135,11 @@ def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchRes
     return fallback
 
 
-def _iter_messages(access: ConnectionConfig, channel: str, thread: str) -> Iterator[Any]:
-    """Yield the messages of a channel, newest first, or of a thread, oldest first."""
+def _iter_messages(access: ConnectionConfig, channel: str, thread: str, since: datetime | None) -> Iterator[Any]:
+    """Yield the messages of a thread, oldest first, or of a channel, newest first and at least back to `since`.
+
+    Raises ProviderError if more messages remain at the page limit, because one of them could have the marker.
+    """
     method, max_pages = (
         ("conversations.replies", MAX_THREAD_PAGES) if thread else ("conversations.history", MAX_HISTORY_PAGES)
     )
@@ -136,10 +147,20 @@ def _iter_messages(access: ConnectionConfig, channel: str, thread: str) -> Itera
     cursor = ""
     for _ in range(max_pages):
         body = call_read_method(access, method, {**query, "ts": thread, "cursor": cursor})
-        yield from _require_messages(body)
+        messages = _require_messages(body)
+        yield from messages
+        if since and not thread and _is_older(dig(messages, -1, "ts"), since - MAX_CLOCK_SKEW):
+            return
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
         if not cursor:
-            return
+            if not dig(body, "has_more"):
+                return
+            break
+    raise ProviderError(f"The {'thread' if thread else 'channel'} has too many recent messages to search them all.")
+
+
+def _is_older(ts: Any, cutoff: datetime) -> bool:
+    return isinstance(ts, str) and bool(MESSAGE_TS_RE.fullmatch(ts)) and float(ts) < cutoff.timestamp()
 
 
 def _require_messages(body: Any) -> list[Any]:

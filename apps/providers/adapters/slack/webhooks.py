@@ -1,4 +1,4 @@
-"""Inbound Slack requests: button clicks, slash commands and events.
+"""Inbound Slack requests: signature scheme, body parsing and deduplication.
 
 The signature covers the raw body, so only the body determines how it is parsed. Sources: slackapi/python-slack-sdk
 `slack_sdk.signature`, and docs.slack.dev on interactivity, slash commands and events.
@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qsl
 
-from rollback_portal.sdk.capabilities.chat import ChatInteraction
 from rollback_portal.sdk.webhook_signatures import TimestampHeaderScheme, get_at_path, parse_strict_json
 
 SLASH_COMMAND, URL_VERIFICATION, EVENT_CALLBACK = "slash_command", "url_verification", "event_callback"
@@ -20,8 +19,6 @@ RESPONSE_URL_PREFIX = "https://hooks.slack.com/"  # the only allowed response_ur
 MAX_SSL_CHECK_BYTES = 1_000
 MAX_FORM_FIELDS = 100
 MAX_CHALLENGE_LENGTH = 500
-MAX_VALUE_LENGTH = 2000  # of a button value
-Paths = tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True)
@@ -99,57 +96,6 @@ def sanitize_payload(payload: Any) -> dict[str, Any]:
     if not str(sanitized.get("response_url", RESPONSE_URL_PREFIX)).startswith(RESPONSE_URL_PREFIX):
         del sanitized["response_url"]
     return sanitized
-
-
-def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
-    """Return the button click or slash command in a payload, or None for anything else."""
-    if payload.get("type") == SLASH_COMMAND:
-        user_id, user_name, channel_id = (
-            _clean_text(payload.get(key)) for key in ("user_id", "user_name", "channel_id")
-        )
-        tenant_id, workspace_ids = _resolve_tenant(payload, (("enterprise_id",),), (("team_id",),))
-        command, arguments = _clean_text(payload.get("command")), _clean_text(payload.get("text"))
-        return ChatInteraction(
-            tenant_id, user_id, user_name, channel_id, command=command, arguments=arguments, teams=workspace_ids
-        )
-    button_action = _get_first_action(payload)
-    if payload.get("type") != "block_actions" or not isinstance(button_action, dict):
-        return None
-    paths = (("user", "id"), ("user", "username"), ("channel", "id"))
-    user_id, user_name, channel_id = (_clean_text(get_at_path(payload, path)) for path in paths)
-    tenant_id, workspace_ids = _resolve_tenant(
-        payload, (("enterprise", "id"), ("team", "enterprise_id")), (("user", "team_id"), ("team", "id"))
-    )
-    return ChatInteraction(
-        tenant_id,
-        user_id,
-        user_name,
-        channel_id,
-        _clean_text(button_action.get("action_id")),
-        _clean_text(button_action.get("value")),
-        teams=workspace_ids,
-    )
-
-
-def _resolve_tenant(
-    payload: Mapping[str, Any], enterprise_paths: Paths, workspace_paths: Paths
-) -> tuple[str, tuple[str, ...]]:
-    """Return the id of the acting user's enterprise or workspace, and the related workspace ids.
-
-    In a multi-workspace enterprise, a command reports the workspace where it was typed and a button a different one, so
-    the enterprise id is used. Otherwise it is the workspace of the user, who may be a guest from another company.
-    """
-    enterprise_ids, candidate_ids = (
-        [_clean_text(get_at_path(payload, path)) for path in paths] for paths in (enterprise_paths, workspace_paths)
-    )
-    workspace_ids = [workspace_id for workspace_id in candidate_ids if workspace_id]
-    if enterprise_id := next(filter(None, enterprise_ids), ""):
-        return enterprise_id, tuple(dict.fromkeys(workspace_ids))
-    return (workspace_ids[0] if workspace_ids else ""), ()
-
-
-def _clean_text(value: Any) -> str:
-    return value[:MAX_VALUE_LENGTH] if isinstance(value, str) and value.isprintable() else ""
 
 
 def _parse_form(body: bytes) -> Any:

@@ -4,7 +4,8 @@ API errors are HTTP 200 with `ok: false`; only a rate limit is 429. Arguments ma
 There is no idempotency key, so a message posted twice appears twice. `/view/<organisation>/<channel>` shows a channel
 in the browser and refreshes automatically.
 
-Settings: `scopes` (the bot's scopes; a missing one results in `missing_scope`).
+Settings: `scopes` (the bot's scopes; a missing one results in `missing_scope`), `trigger_seconds` (the lifetime of a
+trigger), `restrict_channel_creation` (the workspace forbids apps to create channels).
 
 Control actions:
 
@@ -15,6 +16,9 @@ Control actions:
 - `lines` {organisation}: inspect the Socket Mode connections.
 - `press` {organisation, ts, action, user, over_line?}.
 - `command` {organisation, channel, user, command, text?, over_line?}.
+- `shortcut` {organisation, ts, user, callback_id, over_line?}.
+- `submit` {organisation, view, values?, over_line?}: submit a modal.
+- `respond` {organisation, view, response?}: apply the app's HTTP response to a submission, or close the modal.
 """
 
 from typing import Any
@@ -23,7 +27,7 @@ from apps.providers.simulation.messages import HttpError, Request, Response, jso
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
-from . import conversations, messages, socket_mode, users, view
+from . import conversations, interactions, messages, modals, socket_mode, users, view
 from .control_actions import CONTROL_ACTIONS
 from .seed import build_initial_state, describe_connections
 from .workspace import METHODS, WRITE_METHODS, api_error, get_token, parse_arguments
@@ -91,6 +95,7 @@ SIMULATOR = Simulator(
     mutates=is_mutating,
     finalize_response=add_api_headers,
     accept_websocket=socket_mode.accept_websocket,
+    on_websocket_message=interactions.receive_acknowledgement,
 )
 
-__all__ = ["SIMULATOR", "HttpError", "conversations", "messages", "users"]
+__all__ = ["SIMULATOR", "HttpError", "conversations", "messages", "modals", "users"]

@@ -74,4 +74,7 @@ CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
     "lines": socket_mode.inspect_connections,
     "press": interactions.click_button,
     "command": interactions.run_slash_command,
+    "shortcut": interactions.run_message_shortcut,
+    "submit": interactions.submit_modal,
+    "respond": interactions.respond_to_submission,
 }

@@ -113,10 +113,13 @@ def join_channel(world: World, request: Request, workspace: Workspace, fields: F
     return {"channel": serialize_channel(channel)}
 
 
-@register_method("conversations.create", "channels:manage", writes=True)
+@register_method("conversations.create", writes=True)
 def create_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
     """Create a channel. The name must be unique, including among archived channels."""
     name = str(fields.get("name", ""))
+    require_scopes(world, {"groups:write" if get_bool_argument(fields, "is_private") else "channels:manage"})
+    if world.settings("slack").get("restrict_channel_creation"):
+        raise api_error("restricted_action")
     if not CHANNEL_NAME_RE.fullmatch(name):
         raise api_error("invalid_name_specials" if name else "invalid_name_required")
     if any(existing["name"] == name for existing in workspace["channels"].values()):
@@ -140,10 +143,13 @@ def create_channel(world: World, request: Request, workspace: Workspace, fields:
     return {"channel": serialize_channel(workspace["channels"][channel_id])}
 
 
-@register_method("conversations.invite", "channels:manage", writes=True)
+@register_method("conversations.invite", writes=True)
 def invite_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
     """Add users to a channel. One unknown user rejects the whole request."""
     channel = get_channel(workspace, fields)
+    require_scopes(world, {"groups:write" if channel["is_private"] else "channels:manage"})
+    if channel["is_archived"]:
+        raise api_error("is_archived")
     user_ids = [user_id for user_id in str(fields.get("users", "")).split(",") if user_id]
     if not user_ids or any(user_id not in workspace["users"] for user_id in user_ids):
         raise api_error("user_not_found")

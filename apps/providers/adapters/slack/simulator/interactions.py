@@ -1,39 +1,43 @@
-"""Simulated user interactions: button clicks and slash commands."""
+"""Simulated user interactions: button clicks, slash commands, message shortcuts and modal submissions.
 
-import uuid
+Each control action returns Slack's payload. With `over_line`, it is also sent over the workspace's latest Socket Mode
+connection. Otherwise the caller delivers it.
+"""
+
 from typing import Any
 
 from apps.providers.simulation.world import World
 
-from . import socket_mode
+from . import modals, socket_mode
 from .messages import next_ts
+from .workspace import Workspace
 
 
 def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
-    """Control action: `user` clicks the button `action` on the message `ts`. Returns the interaction payload.
-
-    With `over_line`, the payload is sent over the workspace's latest Socket Mode connection. Otherwise the caller
-    delivers it.
-    """
-    workspace = world.state("slack")["workspaces"][params["organisation"]]
-    for channel in workspace["channels"].values():
-        for message in channel["messages"]:
-            if message["ts"] == params["ts"]:
-                button = _require_button(message, str(params["action"]))
-                payload = _build_click_payload(world, workspace, channel, message, button, str(params["user"]))
-                return _deliver_if_requested(world, params, "interactive", payload)
-    raise LookupError(f"Message {params['ts']!r} not found.")
+    """Control action: `user` clicks the button `action` on the message `ts`, or on an ephemeral `message`."""
+    workspace = _get_workspace(world, params)
+    if "message" in params:
+        channel = _get_channel(workspace, params["channel"])
+        message: dict[str, Any] = dict(params["message"], ts=next_ts(world))
+    else:
+        channel, message = _get_message(workspace, params["ts"])
+    button = _require_button(message, str(params["action"]))
+    button_fields = {name: button[name] for name in ("action_id", "value", "text", "type") if name in button}
+    payload = {
+        **_build_payload(world, workspace, "block_actions", params["user"]),
+        "container": {"type": "message", "message_ts": message["ts"], "channel_id": channel["id"]},
+        "channel": {"id": channel["id"], "name": channel["name"]},
+        "message": {name: message[name] for name in ("ts", "text", "blocks")},
+        "actions": [{**button_fields, "block_id": "b", "action_ts": next_ts(world)}],
+    }
+    _deliver_if_requested(world, params, "interactive", payload)
+    return payload
 
 
 def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, Any]:
-    """Control action: `user` runs `command` with `text` in `channel`. Returns the command payload."""
-    workspace = world.state("slack")["workspaces"][params["organisation"]]
-    matches = (
-        candidate
-        for candidate in workspace["channels"].values()
-        if params["channel"] in (candidate["id"], candidate["name"])
-    )
-    channel, user = next(matches), workspace["users"][params["user"]]
+    """Control action: `user` runs `command` with `text` in `channel`."""
+    workspace = _get_workspace(world, params)
+    channel, user = _get_channel(workspace, params["channel"]), workspace["users"][params["user"]]
     payload = {
         "team_id": workspace["team"]["id"],
         "team_domain": workspace["team"]["domain"],
@@ -44,9 +48,97 @@ def run_slash_command(world: World, params: dict[str, Any]) -> dict[str, Any]:
         "command": params["command"],
         "text": str(params.get("text", "")),
         "api_app_id": workspace["bot"]["app_id"],
-        "trigger_id": _generate_trigger_id(world),
+        "trigger_id": modals.issue_trigger(world, workspace, user["id"]),
     }
-    return _deliver_if_requested(world, params, "slash_commands", payload)
+    _deliver_if_requested(world, params, "slash_commands", payload)
+    return payload
+
+
+def run_message_shortcut(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: `user` runs the shortcut `callback_id` on the message `ts`."""
+    workspace = _get_workspace(world, params)
+    channel, message = _get_message(workspace, params["ts"])
+    payload = {
+        **_build_payload(world, workspace, "message_action", params["user"]),
+        "callback_id": params["callback_id"],
+        "channel": {"id": channel["id"], "name": channel["name"]},
+        "message_ts": message["ts"],
+        "message": {name: message[name] for name in ("type", "ts", "user", "username", "text") if name in message},
+    }
+    _deliver_if_requested(world, params, "interactive", payload)
+    return payload
+
+
+def submit_modal(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: the user enters `values` (by block ID) in the modal `view` and submits it."""
+    workspace = _get_workspace(world, params)
+    modal = _get_open_modal(workspace, params["view"])
+    modal["values"].update(params.get("values", {}))
+    state = {
+        block["block_id"]: {block["element"]["action_id"]: _build_input_state(block, modals.get_value(modal, block))}
+        for block in modals.list_inputs(modal)
+    }
+    payload = {
+        **_build_payload(world, workspace, "view_submission", modal["user"]),
+        "view": {**modal["view"], "id": modal["id"], "state": {"values": state}},
+    }
+    modal["envelope_id"] = _deliver_if_requested(world, params, "interactive", payload)
+    return payload
+
+
+def respond_to_submission(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: apply the app's HTTP `response` to the modal `view`. Without one, close the modal."""
+    workspace = _get_workspace(world, params)
+    modal = _get_open_modal(workspace, params["view"])
+    modals.apply_response(workspace, modal, params.get("response") or {})
+    return modal
+
+
+def receive_acknowledgement(world: World, connection: Any, acknowledgement: dict[str, Any]) -> None:
+    """Record a Socket Mode acknowledgement and, if it is for a submission, apply it to the modal."""
+    world.websocket_messages.append({"slug": "slack", "name": connection.name, "said": acknowledgement})
+    workspace = world.state("slack")["workspaces"][connection.name]
+    for modal in list(workspace.get("modals", {}).values()):
+        if modal.get("envelope_id") and modal["envelope_id"] == acknowledgement.get("envelope_id"):
+            modals.apply_response(workspace, modal, acknowledgement.get("payload") or {})
+            world.save("slack")
+
+
+def list_command_responses(world: World, slug: str) -> list[dict[str, Any]]:
+    """Return the app's Socket Mode responses to slash commands, oldest first."""
+    payloads = [
+        entry["said"].get("payload") or {}
+        for entry in world.websocket_messages
+        if entry["slug"] == "slack" and entry["name"] == slug
+    ]
+    return [{"blocks": [], **payload} for payload in payloads if "text" in payload]
+
+
+def _get_workspace(world: World, params: dict[str, Any]) -> Workspace:
+    workspace: Workspace = world.state("slack")["workspaces"][params["organisation"]]
+    return workspace
+
+
+def _get_channel(workspace: Workspace, id_or_name: str) -> dict[str, Any]:
+    for channel in workspace["channels"].values():
+        if id_or_name in (channel["id"], channel["name"]):
+            return dict(channel)
+    raise LookupError(f"Channel {id_or_name!r} not found.")
+
+
+def _get_message(workspace: Workspace, ts: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    for channel in workspace["channels"].values():
+        for message in channel["messages"]:
+            if message["ts"] == ts:
+                return channel, message
+    raise LookupError(f"Message {ts!r} not found.")
+
+
+def _get_open_modal(workspace: Workspace, view_id: str) -> modals.Modal:
+    modal: modals.Modal | None = workspace.get("modals", {}).get(view_id)
+    if modal is None or not modal["is_open"]:
+        raise LookupError(f"Modal {view_id!r} is not open.")
+    return modal
 
 
 def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
@@ -58,58 +150,35 @@ def _require_button(message: dict[str, Any], action_id: str) -> dict[str, Any]:
     raise LookupError(f"Button {action_id!r} is no longer on the message.")
 
 
-def _build_click_payload(
-    world: World,
-    workspace: dict[str, Any],
-    channel: dict[str, Any],
-    message: dict[str, Any],
-    button: dict[str, Any],
-    user_id: str,
-) -> dict[str, Any]:
-    user_record = workspace["users"][user_id]
-    button_fields = {name: button[name] for name in ("action_id", "value", "text", "type") if name in button}
+def _build_input_state(block: dict[str, Any], value: str) -> dict[str, Any]:
+    element = block["element"]
+    if element["type"] == "plain_text_input":
+        return {"type": element["type"], "value": value or None}
+    selected = [option for option in element["options"] if option["value"] == value]
+    if value and not selected:
+        raise LookupError(f"{value!r} is not an option of {block['block_id']!r}.")
+    if element["type"] == "checkboxes":
+        return {"type": element["type"], "selected_options": selected}
+    return {"type": element["type"], "selected_option": next(iter(selected), None)}
+
+
+def _build_payload(world: World, workspace: Workspace, payload_type: str, user_id: str) -> dict[str, Any]:
+    """Return the fields that all interactive payloads share."""
+    name, team = workspace["users"][user_id]["name"], workspace["team"]
     return {
-        "type": "block_actions",
-        "user": {
-            "id": user_id,
-            "username": user_record["name"],
-            "name": user_record["name"],
-            "team_id": workspace["team"]["id"],
-        },
-        "team": {"id": workspace["team"]["id"], "domain": workspace["team"]["domain"]},
+        "type": payload_type,
+        "user": {"id": user_id, "username": name, "name": name, "team_id": team["id"]},
+        "team": {"id": team["id"], "domain": team["domain"]},
         "api_app_id": workspace["bot"]["app_id"],
-        "trigger_id": _generate_trigger_id(world),
-        "container": {"type": "message", "message_ts": message["ts"], "channel_id": channel["id"]},
-        "channel": {"id": channel["id"], "name": channel["name"]},
-        "message": {name: message[name] for name in ("ts", "text", "blocks")},
-        "actions": [{**button_fields, "block_id": "b", "action_ts": next_ts(world)}],
+        "trigger_id": modals.issue_trigger(world, workspace, user_id),
     }
 
 
-def _generate_trigger_id(world: World) -> str:
-    return f"{next_ts(world)}.{uuid.uuid4().hex}"
-
-
-def _deliver_if_requested(
-    world: World, params: dict[str, Any], envelope_type: str, payload: dict[str, Any]
-) -> dict[str, Any]:
-    if params.get("over_line"):
-        envelope = {
-            "type": envelope_type,
-            "payload": payload,
-            "accepts_response_payload": envelope_type == "slash_commands",
-        }
-        socket_mode.deliver_envelope(world, {"organisation": params["organisation"], "envelope": envelope})
-    return payload
-
-
-def list_command_responses(world: World, slug: str) -> list[dict[str, Any]]:
-    """Return the app's Socket Mode responses to slash commands, oldest first."""
-    acknowledgements = [
-        entry["said"] for entry in world.websocket_messages if entry["slug"] == "slack" and entry["name"] == slug
-    ]
-    return [
-        {"blocks": [], **acknowledgement["payload"]}
-        for acknowledgement in acknowledgements
-        if acknowledgement.get("payload")
-    ]
+def _deliver_if_requested(world: World, params: dict[str, Any], envelope_type: str, payload: dict[str, Any]) -> str:
+    """Send the payload over Socket Mode if `over_line` is set, and return the envelope's ID or ""."""
+    if not params.get("over_line"):
+        return ""
+    accepts_response = envelope_type == "slash_commands" or payload["type"] == "view_submission"
+    envelope = {"type": envelope_type, "payload": payload, "accepts_response_payload": accepts_response}
+    receipt = socket_mode.deliver_envelope(world, {"organisation": params["organisation"], "envelope": envelope})
+    return str(receipt["envelope_id"])

@@ -5,6 +5,7 @@ from typing import Any
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
 from apps.providers.simulation.world import State, default_settings
 
+from .modals import TRIGGER_SECONDS
 from .socket_mode import get_app_token
 
 SCOPES = ["chat:write", "channels:read", "channels:history", "channels:join", "channels:manage", "users:read",
@@ -20,7 +21,7 @@ def get_bot_token(organisation: Organisation) -> str:
 def build_initial_state(epoch: float) -> State:
     """Seed one workspace with channels per organisation."""
     return {
-        "simulation": default_settings(scopes=SCOPES),
+        "simulation": default_settings(scopes=SCOPES, trigger_seconds=TRIGGER_SECONDS, restrict_channel_creation=False),
         "tokens": {get_bot_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "workspaces": {organisation.slug: _build_workspace(organisation, epoch) for organisation in ORGANISATIONS},
         "last_ts": 0.0,

@@ -1,6 +1,7 @@
 """Auto-refreshing browser view of a simulated Slack channel.
 
-Button clicks and slash commands are submitted as the selected user and reach the portal over Socket Mode.
+Button clicks, slash commands, shortcuts and modals are submitted as the selected user and reach the portal over Socket
+Mode.
 """
 
 import re
@@ -15,12 +16,15 @@ from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import interactions
+from . import interactions, modals
 
 ROUTES = Routes()
 REFRESH_SECONDS = 3
+SHORTCUT_CALLBACK_ID = "add_to_timeline"
+VALUE_PREFIX = "value:"  # of the form fields that hold a modal's inputs
 MAX_EPHEMERAL_MESSAGES = 3
 LINK_OR_MENTION_RE = re.compile(r"<([^<>]+)>|(https?://[^\s<>]+)")  # tokens that Slack renders as links or mentions
+CODE_RE = re.compile(r"`([^`\n]+)`")
 BOLD_RE = re.compile(r"(?<!\w)\*([^*\n]+)\*(?!\w)")
 
 
@@ -46,36 +50,97 @@ def first_matching_channel_page(world: World, request: Request, channel: str) ->
     return html_response(render_document("Channel not found", "<h1>Channel not found</h1>"), 404)
 
 
+@ROUTES.add("GET", "/app_redirect")
+def redirect_to_channel(world: World, request: Request) -> Response:
+    """Open the channel with the ID in `?channel=`, like Slack's deep link."""
+    return html_response("", 302, location=f"view/{quote(request.query_param('channel'), safe='')}")
+
+
 @ROUTES.add("POST", "/view/{organisation}/{channel}", mutates=False)
 def submit_interaction(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """Handle a button click or slash command submitted from the page."""
+    """Handle an interaction submitted from the page."""
     form = request.form()
-    params = {**form, "organisation": organisation, "channel": channel, "over_line": True}
     try:
-        if form.get("ts"):
-            interactions.click_button(world, params)
-        else:
-            command_name, _, text = form.get("typed", "").strip().partition(" ")
-            interactions.run_slash_command(world, {**params, "command": command_name, "text": text})
+        _run_interaction(world, form, {**form, "organisation": organisation, "channel": channel, "over_line": True})
     except LookupError as error:
         return html_response(
             render_document("Delivery failed", f"<h1>Delivery failed</h1><p>{escape(str(error))}</p>"), 409
         )
+    world.save("slack")
+    # The app responds asynchronously, so the page is reloaded after a short delay.
     redirect_url = f"{quote(channel)}?as={quote(form.get('user', ''))}"
-    return html_response("", 303, location=redirect_url)
+    return html_response(render_document("Sent", "<p>Waiting for the app…</p>"), refresh=f"1; url={redirect_url}")
+
+
+def _run_interaction(world: World, form: dict[str, str], params: dict[str, Any]) -> None:
+    if form.get("close"):
+        interactions.respond_to_submission(world, params)
+    elif form.get("view"):
+        values = {name.removeprefix(VALUE_PREFIX): text for name, text in form.items() if name.startswith(VALUE_PREFIX)}
+        interactions.submit_modal(world, {**params, "values": values})
+    elif form.get("callback_id"):
+        interactions.run_message_shortcut(world, params)
+    elif form.get("ts"):
+        interactions.click_button(world, params)
+    elif form.get("action"):
+        response = interactions.list_command_responses(world, params["organisation"])[-1]
+        interactions.click_button(world, {**params, "message": response})
+    else:
+        command_name, _, text = form.get("typed", "").strip().partition(" ")
+        interactions.run_slash_command(world, {**params, "command": command_name, "text": text})
+
+
+def _render_modal(modal: modals.Modal) -> str:
+    """Render a modal as a page. One without inputs refreshes, because the app may update it."""
+    view = modal["view"]
+    blocks = "".join(
+        _render_input(modal, block) if block["type"] == "input" else _render_block(block) for block in view["blocks"]
+    )
+    submit_button = f"<button>{_render_text_object(view['submit'])}</button> " if "submit" in view else ""
+    body = (
+        f'<h1>{_render_text_object(view["title"])}</h1><p>Simulated Slack modal.</p><form method="post">'
+        f'<input type="hidden" name="view" value="{escape(modal["id"])}">'
+        f'<input type="hidden" name="user" value="{escape(modal["user"])}">{blocks}<p>{submit_button}'
+        f'<button name="close" value="1" formnovalidate>{_render_text_object(view.get("close"))}</button></p></form>'
+    )
+    return render_document(view["title"]["text"], body, refresh_seconds=0 if submit_button else REFRESH_SECONDS)
+
+
+def _render_input(modal: modals.Modal, block: dict[str, Any]) -> str:
+    element, value = block["element"], modals.get_value(modal, block)
+    attributes = f'name="{VALUE_PREFIX}{escape(block["block_id"])}" style="width:100%;box-sizing:border-box"'
+    attributes += "" if block.get("optional") else " required"
+    if "options" in element:
+        options = "".join(
+            f'<option value="{escape(option["value"])}"{" selected" if option["value"] == value else ""}>'
+            f"{_render_text_object(option['text'])}</option>"
+            for option in element["options"]
+        )
+        blank_label = "No" if element["type"] == "checkboxes" else "Select an option"
+        control = f'<select {attributes}><option value="">{blank_label}</option>{options}</select>'
+    elif element.get("multiline"):
+        control = f'<textarea {attributes} rows="4">{escape(value)}</textarea>'
+    else:
+        control = f'<input {attributes} value="{escape(value)}">'
+    error = modal["errors"].get(block["block_id"])
+    note = f'<strong role="alert">{escape(error)}</strong>' if error else _render_text_object(block.get("hint"))
+    return f"<p><label><b>{_render_text_object(block['label'])}</b>{control}</label><small>{note}</small></p>"
 
 
 def _render_channel(world: World, workspace: dict[str, Any], conversation: dict[str, Any], selected_user: str) -> str:
+    if open_modals := modals.list_open_modals(workspace, selected_user):
+        return _render_modal(open_modals[-1])
+    user_select = _render_user_select(workspace, selected_user)
     messages_html = "".join(
-        _render_message(workspace, message, _render_user_select(workspace, selected_user))
-        for message in reversed(conversation["messages"])
+        _render_message(workspace, message, user_select) for message in reversed(conversation["messages"])
     )
     title = f"#{conversation['name']} · {workspace['team']['name']}"
     empty_html = "<p>No messages yet.</p>"
     body = (
         f"<h1>{escape(title)}</h1><p>Simulated Slack channel. "
         f"Newest first.</p>{_render_command_form(workspace, selected_user)}"
-        f"{_render_ephemeral_messages(world, workspace, conversation)}"
+        f'<form method="post"><input type="hidden" name="user" value="{escape(selected_user)}">'
+        f"{_render_ephemeral_messages(world, workspace, conversation)}</form>"
         f"{messages_html or empty_html}{_render_direct_message_links(workspace)}"
     )
     return render_document(title, body, refresh_seconds=REFRESH_SECONDS)
@@ -95,7 +160,7 @@ def _render_user_select(workspace: dict[str, Any], selected_user: str) -> str:
 
 
 def _render_command_form(workspace: dict[str, Any], selected_user: str) -> str:
-    input_html = '<input name="typed" value="/rollback link" aria-label="Command">'
+    input_html = '<input name="typed" value="/rollback help" aria-label="Command">'
     return (
         f'<form method="post">{input_html} <button>Send command</button> '
         f"{_render_user_select(workspace, selected_user)}</form><hr>"
@@ -135,11 +200,11 @@ def _render_message(workspace: dict[str, Any], message: dict[str, Any], user_sel
     author = workspace["users"].get(message["user"], {"real_name": message["user"]})["real_name"]
     time_label = datetime.fromtimestamp(float(message["ts"]), UTC).strftime("%H:%M:%S UTC")
     body = _render_message_body(message)
-    if 'name="action"' in body:
-        body = (
-            '<form method="post"><input type="hidden" name="ts" '
-            f'value="{escape(message["ts"])}">{body}{user_select}</form>'
-        )
+    body = (
+        f'<form method="post"><input type="hidden" name="ts" value="{escape(message["ts"])}">{body}'
+        f'<button name="callback_id" value="{SHORTCUT_CALLBACK_ID}">Add to incident timeline</button> '
+        f"{user_select}</form>"
+    )
     for user_id, user in workspace["users"].items():
         body = body.replace(f"<mark>@{user_id}</mark>", f"<mark>@{escape(user['real_name'])}</mark>")
     thread_label = " in a thread" if message.get("thread_ts") else ""
@@ -191,7 +256,8 @@ def _render_mrkdwn(text: str) -> str:
     for match in LINK_OR_MENTION_RE.finditer(text):
         fragments += [_render_plain_text(text[end : match.start()]), _render_link_or_mention(match[1] or match[2])]
         end = match.end()
-    return BOLD_RE.sub(r"<b>\1</b>", "".join([*fragments, _render_plain_text(text[end:])])).replace("\n", "<br>")
+    html = BOLD_RE.sub(r"<b>\1</b>", "".join([*fragments, _render_plain_text(text[end:])]))
+    return CODE_RE.sub(r"<code>\1</code>", html).replace("\n", "<br>")
 
 
 def _render_link_or_mention(token: str) -> str:

@@ -52,7 +52,7 @@ def parse_arguments(request: Request) -> Fields:
         fields.update(request.json_object())
     elif request.body:
         fields.update(request.form())
-    for name in ("blocks", "attachments", "metadata"):
+    for name in ("blocks", "attachments", "metadata", "view"):
         if isinstance(fields.get(name), str) and fields[name]:
             fields[name] = _decode_json_field(name, fields[name])
     return fields

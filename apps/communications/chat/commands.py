@@ -1,0 +1,103 @@
+"""The chat command's subcommands. They only read; changes are made by submitting the form that they return."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from django.urls import reverse
+
+from apps.accounts import mfa_policy
+from apps.accounts.models import Person
+from apps.communications.chat import accounts, incident_forms, proposal_form, status
+from apps.communications.chat.command_context import CommandContext, build_command_button, build_link_button
+from apps.providers.models import Connection
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
+from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog
+
+DEFAULT_COMMAND = "/rollback"
+MAX_RETRY_LENGTH = 2000  # of the arguments that a button can carry
+NOT_LINKED_MESSAGE = "This chat account is not linked to the portal. Link your account, then try again."
+
+
+@dataclass(frozen=True)
+class Subcommand:
+    """A subcommand's entry in the help text, and the function that returns its reply."""
+
+    usage: str
+    description: str
+    run: Callable[[CommandContext], Dialog]
+
+
+def _describe_link(context: CommandContext) -> Message:
+    text = f"This chat account is linked to {context.person.name}. You can unlink it in your profile."
+    return Message(text, buttons=(build_link_button("Open profile", reverse("accounts:profile")),))
+
+
+SUBCOMMANDS = {
+    "declare": Subcommand("[title]", "Declare an incident", incident_forms.build_declare_form),
+    "status": Subcommand("[INC-7]", "Show one incident or all active incidents", status.build_status),
+    "update": Subcommand("[INC-7] [message]", "Post a status update", incident_forms.build_update_form),
+    "propose": Subcommand("[INC-7] [version]", "Propose a rollback", proposal_form.build_first_form),
+    "link": Subcommand("", "Link this chat account to the portal", _describe_link),
+}
+
+
+def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
+    """Return the reply to a command, or to a message that was shared with the portal."""
+    person = accounts.find_linked_person(connection, interaction)
+    name, text = [*interaction.arguments.strip().split(maxsplit=1), "", ""][:2]
+    subcommand = SUBCOMMANDS.get(name.lower())
+    if subcommand is None and interaction.shared_message is None:
+        return _build_help(connection, interaction, person, name)
+    if person is None:
+        link_button = build_account_link_button(connection, interaction)
+        return build_retry_message(NOT_LINKED_MESSAGE, interaction, link_button)
+    context = CommandContext(connection, person, interaction.channel, text)
+    try:
+        mfa_policy.may_proceed(person).raise_if_denied()
+        if interaction.shared_message:
+            return incident_forms.build_note_form(context, interaction.shared_message)
+        if len(text) > MAX_INPUT_LENGTH:
+            raise InvalidInputError(f"The text must be at most {MAX_INPUT_LENGTH} characters. Nothing was changed.")
+        assert subcommand is not None
+        return subcommand.run(context)
+    except ApplicationError as error:
+        return Message(_append_typed_text(error.message, interaction))
+
+
+def build_account_link_button(connection: Connection, interaction: ChatInteraction) -> Button:
+    """Return the button that opens the page on which the user links their chat account."""
+    return Button("Link account", "link", url=accounts.build_link_url(connection, interaction), tone="primary")
+
+
+def build_retry_message(text: str, interaction: ChatInteraction, *buttons: Button) -> Message:
+    """Return a message that repeats what the user typed, with a button that runs it again."""
+    text = _append_typed_text(text, interaction)
+    if len(interaction.arguments) > MAX_RETRY_LENGTH:
+        # A message with buttons would truncate the text.
+        return Message("\n".join([text, *(f"{button.text}: {button.url}" for button in buttons)]))
+    retry_buttons = (build_command_button("Try again", interaction.arguments),) if interaction.arguments else ()
+    return Message(text, buttons=(*buttons, *retry_buttons))
+
+
+def _append_typed_text(text: str, interaction: ChatInteraction) -> str:
+    """Repeat a command that has more than a subcommand, because the chat clears its input box."""
+    if len(interaction.arguments.split()) < 2:
+        return text
+    return f"{text}\nYou typed: {interaction.command or DEFAULT_COMMAND} {interaction.arguments}"
+
+
+def _build_help(connection: Connection, interaction: ChatInteraction, person: Person | None, name: str) -> Message:
+    command = interaction.command or DEFAULT_COMMAND
+    lines = [
+        f"`{command} {f'{subcommand_name} {subcommand.usage}'.strip()}`: {subcommand.description}"
+        for subcommand_name, subcommand in SUBCOMMANDS.items()
+    ]
+    lines += [f"`{command} help`: Show this list", "To save a message, select “Add to incident timeline” in its menu."]
+    lines.append(f"This chat account is linked to {person.name}." if person else NOT_LINKED_MESSAGE)
+    text = "\n".join(lines)
+    if name.lower() not in ("", "help"):
+        text = _append_typed_text(f"Unknown command “{name[:40]}”. Available commands:\n{text}", interaction)
+    return Message(text, buttons=() if person else (build_account_link_button(connection, interaction),))

@@ -1,0 +1,240 @@
+"""Creates a chat channel per incident and routes the incident's messages to it.
+
+The incident's thread in the connection's channel always exists. It is the fallback until the channel is ready, if the
+channel cannot be created, and for any message that would not reach its readers there.
+
+Creation: claim (transaction) → create (no transaction) → save (only while the lease is held).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from uuid import uuid4
+
+from django.db import transaction
+from django.db.models import QuerySet
+from django.utils.text import slugify
+
+from apps.communications import events
+from apps.communications.chat import accounts, live_messages
+from apps.communications.models import IncidentChannel, LiveMessageKind, Notification
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX, enqueue
+from apps.incidents.models import Incident
+from apps.providers.connections import credentials
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.models import Connection
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.clock import database_now
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat_channels import NAME_TAKEN, SupportsChannels
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ObservedState, Outcome, OutcomeKind
+
+LEASE_DURATION = timedelta(seconds=90)
+TIMEOUT_SECONDS = 10.0
+BACKOFF_SECONDS = (2, 5, 15, 30, 60)
+MAX_ATTEMPTS = 8
+MAX_NAME_CONFLICTS = 4
+MAX_BASE_NAME_LENGTH = 60
+CHANNEL_CARD_PREFIX = "channel:"  # `reason` prefix of the first message in a channel
+
+
+@dataclass(frozen=True)
+class ChatLink:
+    """A link to an incident's conversation in chat."""
+
+    label: str
+    url: str
+
+
+def get_chat_link(incident: Incident) -> ChatLink | None:
+    """Return the link to the incident's channel or else its thread, or None if it has neither yet."""
+    channels = IncidentChannel.objects.filter(incident=incident).exclude(url="").select_related("connection")
+    if channel := channels.first():
+        return ChatLink(f"#{channel.name} in {channel.connection.name}", channel.url)
+    thread_roots = Notification.objects.filter(incident=incident, reason=f"{THREAD_ROOT_PREFIX}{incident.pk}")
+    root = thread_roots.exclude(external_url="").select_related("connection").order_by("created_at").first()
+    return ChatLink(f"Thread in {root.required_connection.name}", root.external_url) if root else None
+
+
+def request_channel(connection: Connection, incident: Incident) -> None:
+    """Queue the creation of the incident's channel, if the connection is configured for it. Idempotent."""
+    provider = get_chat_provider(connection)
+    if isinstance(provider, SupportsChannels) and provider.has_incident_channels(connection.settings):
+        name = slugify(f"{incident.reference} {incident.title}")[:MAX_BASE_NAME_LENGTH].rstrip("-_")
+        IncidentChannel.objects.get_or_create(
+            organisation_id=incident.organisation_id,
+            incident=incident,
+            connection=connection,
+            defaults={"base_name": name, "next_attempt_at": database_now()},
+        )
+
+
+def create_due_channels() -> int:
+    """Make one attempt for each channel that is due. Return the number of attempts. Idempotent."""
+    count = 0
+    while claim := _claim_next():
+        _attempt_creation(*claim)
+        count += 1
+    return count
+
+
+def route_notification(notification: Notification, mentions: Sequence[str], attempt: AttemptContext) -> bool:
+    """Move a message from the incident's thread to its channel and invite the users it mentions. True if moved.
+
+    Call it only if no earlier attempt can have posted the message. It stays in the thread if it is for an external
+    audience, or if it mentions anyone who could not be invited and would therefore not be notified.
+    """
+    connection = notification.required_connection
+    is_external = notification.route is not None and notification.route.audience != Visibility.INTERNAL
+    is_reply = notification.channel == _get_default_channel(connection) and not is_thread_root(notification)
+    channel = _get_open_channels(notification).first() if is_reply and not is_external else None
+    provider = get_chat_provider(connection)
+    if channel is None or not isinstance(provider, SupportsChannels):
+        return False
+    invitation = provider.invite_members(credentials.load_config(connection), channel.reference, mentions, attempt)
+    return invitation.kind is OutcomeKind.SUCCEEDED and _move(notification, channel.reference, attempt)
+
+
+def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
+    """Move a message that the incident's channel rejected back to the thread. Return False if it does not apply."""
+    is_channel_card = notification.reason.startswith(CHANNEL_CARD_PREFIX)
+    if is_channel_card or not is_in_channel(notification):
+        return False
+    return _move(notification, _get_default_channel(notification.required_connection), attempt)
+
+
+def is_in_channel(notification: Notification) -> bool:
+    """Return whether the message is addressed to its incident's own channel."""
+    return _get_open_channels(notification).filter(reference=notification.channel).exists()
+
+
+def is_thread_root(notification: Notification) -> bool:
+    """Return whether the message starts its incident's thread."""
+    return notification.reason.startswith(THREAD_ROOT_PREFIX)
+
+
+def _get_open_channels(notification: Notification) -> QuerySet[IncidentChannel]:
+    channels = IncidentChannel.objects.filter(incident=notification.incident_id, connection=notification.connection)
+    return channels.exclude(reference="") if notification.incident_id else channels.none()
+
+
+def _get_default_channel(connection: Connection) -> str:
+    return str(connection.settings.get("channel") or "")
+
+
+def _move(notification: Notification, channel: str, attempt: AttemptContext) -> bool:
+    """Store the new channel before posting, so that a retry searches for the marker there. Requires the lease."""
+    if not attempt.permit():
+        return False
+    notification.channel = channel
+    notification.save(update_fields=["channel"])
+    return True
+
+
+@transaction.atomic
+def _claim_next() -> tuple[IncidentChannel, bool] | None:
+    """Lease the next due channel. Also return whether an earlier request may have created it."""
+    now = database_now()
+    due = IncidentChannel.objects.select_for_update(skip_locked=True, of=("self",)).filter(next_attempt_at__lte=now)
+    channel = due.select_related("connection", "incident").order_by("next_attempt_at").first()
+    if channel is None:
+        return None
+    may_exist = channel.may_exist
+    channel.may_exist, channel.attempts, channel.next_attempt_at = True, channel.attempts + 1, now + LEASE_DURATION
+    channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
+    return channel, may_exist
+
+
+def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
+    provider = get_chat_provider(channel.connection)
+    assert isinstance(provider, SupportsChannels)
+    try:
+        config = credentials.load_config(channel.connection)
+    except (DecryptionError, EncryptionKeysError) as error:
+        _save_failure(channel, Outcome(OutcomeKind.NOT_SENT, str(error)), may_exist)
+        return
+    attempt = AttemptContext(str(channel.pk), str(uuid4()), str(channel.pk), channel.name, TIMEOUT_SECONDS)
+    outcome = provider.create_channel(config, channel.name, attempt)
+    if may_exist and outcome.evidence.get("error") == NAME_TAKEN:
+        outcome = _reconcile(provider, config, channel, outcome)
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        _save_failure(channel, outcome, may_exist)
+    elif not (reference := str(outcome.evidence.get("channel") or "")):
+        _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
+    else:
+        members = accounts.get_linked_accounts(channel.connection, filter(None, [channel.incident.commander_id]))
+        invitation = provider.invite_members(config, reference, list(members.values()), attempt)
+        note = (
+            "" if invitation.kind is OutcomeKind.SUCCEEDED else f"Could not invite the commander: {invitation.message}"
+        )
+        _save_success(channel, reference, provider.get_channel_url(config, reference), note)
+
+
+def _reconcile(
+    provider: SupportsChannels, config: ConnectionConfig, channel: IncidentChannel, name_taken: Outcome
+) -> Outcome:
+    """Determine whether the name is taken because an earlier request, whose response was lost, succeeded."""
+    observation = provider.find_created_channel(config, channel.name)
+    if observation.seen is ObservedState.DESIRED:
+        return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=dict(observation.readings))
+    return (
+        name_taken if observation.seen is ObservedState.OTHER else Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
+    )
+
+
+def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
+    """Match the row only while the lease is held. Every claim increments `attempts`, the fencing token."""
+    return IncidentChannel.objects.filter(pk=channel.pk, attempts=channel.attempts)
+
+
+@transaction.atomic
+def _save_success(channel: IncidentChannel, reference: str, url: str, note: str) -> None:
+    if not _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None):
+        return
+    incident, connection = channel.incident, channel.connection
+    notes = [f"The name #{channel.base_name} was already taken." if channel.name_conflicts else "", note]
+    event = record_event(
+        events.CHAT_CHANNEL_CREATED,
+        channel,
+        by=SYSTEM,
+        incident=incident,
+        channel=channel.name,
+        connection=connection.name,
+        note="".join(f" {text}" for text in notes if text),
+    )
+    enqueue(
+        connection,
+        f"{incident.reference} {incident.severity} {incident.title}",
+        reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",
+        live_kind=LiveMessageKind.INCIDENT,
+        incident=incident,
+        channel=reference,
+    )
+    live_messages.schedule_refresh(event)  # adds the channel's link to the thread root
+
+
+@transaction.atomic
+def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -> None:
+    """Try the next name, schedule a retry, or give up and write the reason to the timeline."""
+    claim, now = _get_claim(channel), database_now()
+    is_name_taken = outcome.evidence.get("error") == NAME_TAKEN
+    may_exist = not is_name_taken and (may_exist or outcome.kind is OutcomeKind.AMBIGUOUS)
+    if is_name_taken and channel.name_conflicts < MAX_NAME_CONFLICTS:
+        claim.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
+    elif outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS:
+        backoff_seconds = BACKOFF_SECONDS[min(channel.attempts, len(BACKOFF_SECONDS)) - 1]
+        delay = timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
+        claim.update(may_exist=may_exist, next_attempt_at=now + delay)
+    elif claim.update(may_exist=may_exist, next_attempt_at=None):
+        record_event(
+            events.CHAT_CHANNEL_FAILED,
+            channel,
+            by=SYSTEM,
+            incident=channel.incident,
+            channel=channel.name,
+            connection=channel.connection.name,
+            reason=outcome.message,
+        )

@@ -1,0 +1,223 @@
+"""Chat forms that declare an incident, post a status update and add a chat message to the timeline.
+
+Each form has a builder and a submit function. Submit functions call the same lifecycle functions as the web views, and
+raise ApplicationError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import COMMUNICATE, DECLARE, SEE_INTERNAL
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.pickers.form_fields import format_lookup_error
+from apps.accounts.pickers.picker import Choice
+from apps.approvals.models import ApprovalRequest
+from apps.communications.chat import accounts
+from apps.communications.chat.command_context import CommandContext, build_link_button, get_submitted_incident
+from apps.communications.permissions import may_post_update
+from apps.communications.updates import approval
+from apps.communications.updates.lifecycle import post_update
+from apps.communications.updates.posting import AUDIENCE_LABELS
+from apps.deployments.models import Environment
+from apps.deployments.pickers import build_environment_picker
+from apps.incidents import notes, terms
+from apps.incidents.lifecycle import declare
+from apps.incidents.models import Incident, Severity
+from apps.incidents.permissions import may_declare
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat import FormSubmission, Message, SharedMessage
+from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, MAX_OPTIONS, FieldKind, Form, FormField
+
+DECLARE_FORM, UPDATE_FORM, NOTE_FORM = "declare", "update", "note"
+NOT_SCHEDULED = "none"
+AUDIENCE_OPTIONS = (
+    (Visibility.STAKEHOLDER.value, "Stakeholders"),
+    (Visibility.PUBLIC.value, "Public (status page)"),
+    (Visibility.INTERNAL.value, "Team (internal)"),
+)
+NEXT_UPDATE_OPTIONS = (
+    *((str(minutes), f"In {minutes} minutes") for minutes in (5, 15, 30, 60)),
+    (NOT_SCHEDULED, "Not scheduled"),
+)
+
+
+def build_declare_form(context: CommandContext) -> Form:
+    """Return the form that declares an incident, with the command's text as the title."""
+    person = context.person
+    may_declare(person).raise_if_denied()
+    severities = tuple(terms.get_severity_choices(person.organisation_id))
+    fields = (
+        FormField("title", "Title", initial=" ".join(context.text.split()), help="Visible to stakeholders."),
+        FormField("severity", "Severity", FieldKind.SELECT, initial=Severity.P1.value, options=severities),
+        _build_environment_field(person),
+        FormField("summary", "Summary", FieldKind.MULTILINE, required=False, help="Never shown to stakeholders."),
+        FormField("externally_visible", "Visible to customers", FieldKind.CHECKBOX, required=False),
+        FormField("privacy_at_risk", "Personal data or compliance is at risk", FieldKind.CHECKBOX, required=False),
+    )
+    return Form(DECLARE_FORM, "Declare incident", "Declare incident", fields)
+
+
+def submit_declaration(person: Person, submission: FormSubmission) -> Message:
+    """Declare the incident, with the person as its commander."""
+    values = submission.values
+    may_declare(person).raise_if_denied()
+    environment = _resolve_environment(person, values.get("environment", ""))
+    incident = declare(
+        person.organisation,
+        by=person,
+        title=values.get("title", ""),
+        severity=values.get("severity", ""),
+        service=environment.service,
+        environment=environment,
+        summary=values.get("summary", ""),
+        externally_visible=bool(values.get("externally_visible")),
+        privacy_at_risk=bool(values.get("privacy_at_risk")),
+    )
+    text = f"{incident.reference} {incident.severity}: {incident.title}\nYou are the incident commander."
+    return _build_confirmation("Incident declared", text, incident)
+
+
+def build_update_form(context: CommandContext) -> Form:
+    """Return the form that posts a status update, with the command's text as the message."""
+    may_in_any_scope(context.person, COMMUNICATE).raise_if_denied()
+    incident, text = context.find_incident()
+    if incident:
+        _require_may_post(context.person, incident)
+    next_update = NOT_SCHEDULED if incident and incident.resolved_at else "15"
+    fields = (
+        context.build_incident_field(incident, COMMUNICATE, active_only=False),
+        FormField(
+            "audience",
+            "Audience",
+            FieldKind.SELECT,
+            initial=Visibility.STAKEHOLDER.value,
+            options=AUDIENCE_OPTIONS,
+            help=_describe_required_approvals(incident) if incident else "",
+        ),
+        FormField("text", "Message", FieldKind.MULTILINE, initial=text),
+        FormField("next_update_minutes", "Next update", FieldKind.SELECT, next_update, NEXT_UPDATE_OPTIONS),
+    )
+    return Form(UPDATE_FORM, "Post update", "Post update", fields)
+
+
+def submit_update(person: Person, submission: FormSubmission) -> Message:
+    """Post the update or, if a rule requires it, request its approval."""
+    values = submission.values
+    incident = get_submitted_incident(person, values.get("incident", ""))
+    _require_may_post(person, incident)
+    result = post_update(
+        incident,
+        by=person,
+        audience=values.get("audience", ""),
+        text=values.get("text", ""),
+        next_update_minutes=_parse_next_update(values),
+    )
+    subject = f"Your {incident.reference} update for {AUDIENCE_LABELS[Visibility(values['audience'])]}"
+    if isinstance(result, ApprovalRequest):
+        return Message(
+            f"{subject} has not been posted yet. It will be posted once it is approved.",
+            title="Approval requested",
+            buttons=(build_link_button("View request", reverse("communications:waiting", args=[incident.pk])),),
+        )
+    return _build_confirmation("Update posted", f"{subject} was posted.", incident)
+
+
+def build_note_form(context: CommandContext, message: SharedMessage) -> Form:
+    """Return the form that adds a chat message to a timeline as an internal note."""
+    may_declare(context.person).raise_if_denied()
+    author_accounts = accounts.get_active_accounts(context.connection).filter(account=message.author)
+    author = author_accounts.values_list("person__name", flat=True).first() or message.author_name
+    source = f"{context.connection.name} message{f' from {author}' if author else ''}"
+    help_text = "Internal note. Never shown to stakeholders."
+    text = message.text
+    if len(text) > MAX_INPUT_LENGTH:
+        text, help_text = f"{text[: MAX_INPUT_LENGTH - 1]}…", f"{help_text} The message was shortened to fit."
+    fields = (
+        context.build_incident_field(context.find_default_incident(), DECLARE, active_only=False),
+        FormField("text", "Note", FieldKind.MULTILINE, initial=text, help=help_text),
+    )
+    posted_at = message.posted_at.isoformat() if message.posted_at else ""
+    form_context = {"source": f"{source[:200]} {message.url}".strip(), "posted_at": posted_at}
+    return Form(NOTE_FORM, "Add to timeline", "Add note", fields, context=form_context)
+
+
+def submit_note(person: Person, submission: FormSubmission) -> Message:
+    """Add the note with its source, at the time the message was posted."""
+    incident = get_submitted_incident(person, submission.values.get("incident", ""))
+    may(person, SEE_INTERNAL, incident).raise_if_denied()
+    text, source = submission.values.get("text", "").strip(), submission.context.get("source")
+    notes.add_note(
+        incident,
+        by=person,
+        text=f"{text}\nSource: {source}" if text and source else text,
+        occurred_at=_parse_posted_at(submission.context.get("posted_at", "")),
+    )
+    return _build_confirmation("Note added", f"The message was added to the {incident.reference} timeline.", incident)
+
+
+def _build_environment_field(person: Person) -> FormField:
+    """Return a select or, if there are too many environments for one, a text input."""
+    environments = list(build_environment_picker(person, DECLARE).rows[: MAX_OPTIONS + 1])
+    if not environments:
+        raise ApplicationError("No environments found. Add a service in the portal first.")
+    if len(environments) > MAX_OPTIONS:
+        return FormField("environment", "Environment", help="The service and environment, such as “portal production”.")
+    likely = [environment for environment in environments if environment.is_production] or environments
+    options = tuple(
+        (str(environment.pk), f"{environment.service.name}, {environment.name}") for environment in environments
+    )
+    initial = str(likely[0].pk) if len(likely) == 1 else ""
+    return FormField("environment", "Environment", FieldKind.SELECT, initial, options)
+
+
+def _resolve_environment(person: Person, query: str) -> Environment:
+    if not query.strip():
+        raise InvalidInputError("Select an environment.", field="environment")
+    picker = build_environment_picker(person, DECLARE)
+    match = picker.resolve(query)
+    if isinstance(match, Choice):
+        environment: Environment = match.instance
+        return environment
+    if len(match) > 1:
+        examples = "; ".join(choice.text for choice in match[:5])
+        raise InvalidInputError(f"Several environments match. Enter a full name: {examples}.", field="environment")
+    raise InvalidInputError(format_lookup_error(picker, query, match), field="environment")
+
+
+def _require_may_post(person: Person, incident: Incident) -> None:
+    may_post_update(person, incident).raise_if_denied()
+    may(person, SEE_INTERNAL, incident).raise_if_denied()
+
+
+def _describe_required_approvals(incident: Incident) -> str:
+    return " ".join(
+        f"{incident.reference} updates for {audience} require approval: {approvers}."
+        for audience, approvers in approval.describe_required_approvers(incident).items()
+    )
+
+
+def _parse_next_update(values: Mapping[str, str]) -> int | None:
+    minutes = values.get("next_update_minutes") or NOT_SCHEDULED
+    if minutes not in dict(NEXT_UPDATE_OPTIONS):
+        raise InvalidInputError("Select when the next update is due.", field="next_update_minutes")
+    return None if minutes == NOT_SCHEDULED else int(minutes)
+
+
+def _parse_posted_at(text: str) -> datetime | None:
+    """Return the message's time, capped at now because the chat's clock may be ahead. None if it is invalid."""
+    try:
+        posted_at = datetime.fromisoformat(text)
+    except ValueError:
+        return None
+    return min(posted_at, timezone.now()) if posted_at.tzinfo else None
+
+
+def _build_confirmation(title: str, text: str, incident: Incident) -> Message:
+    return Message(text, title=title, buttons=(build_link_button("View incident", incident.get_absolute_url()),))

@@ -1,0 +1,106 @@
+"""Routes chat interactions: commands, buttons, shared messages and form submissions.
+
+Changes are made in the transaction that accepts the webhook delivery, so they happen exactly once. A dialog is opened
+after the commit but before the response, because its trigger expires within seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+from uuid import uuid4
+
+from django.db import DatabaseError
+
+from apps.accounts.events import ACTION_DENIED
+from apps.accounts.middleware import translate_write_conflict
+from apps.communications.chat import accounts, buttons, commands, submissions
+from apps.communications.chat.command_context import RUN_COMMAND
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.providers.connections import credentials
+from apps.providers.connections.webhooks import DeferredReply
+from apps.providers.models import Connection
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, FormSubmission, Message, SupportsChat
+from rollback_portal.sdk.capabilities.chat_forms import Dialog, SupportsDialogs
+from rollback_portal.sdk.contract import AttemptContext, OutcomeKind
+
+OPEN_DIALOG_TIMEOUT_SECONDS = 2.0  # leaves time to respond within the chat's three-second deadline
+
+
+def handle_webhook(
+    sender: Any, *, connection: Connection, delivery: str, payload: Mapping[str, Any], **_: Any
+) -> str | DeferredReply | None:
+    """Handle a chat interaction, and return the response body if it needs one."""
+    provider = get_chat_provider(connection)
+    interaction = provider.parse_interaction(payload) if provider else None
+    if provider is None or interaction is None or not interaction.user:
+        return None
+    if interaction.submission and isinstance(provider, SupportsDialogs):
+        return _handle_submission(provider, connection, interaction, interaction.submission)
+    if interaction.action in buttons.VOTE_CONFIRMATIONS:
+        buttons.handle_vote(connection, interaction, delivery)
+        return None
+    if interaction.action.partition(":")[0] == RUN_COMMAND:
+        interaction = replace(interaction, arguments=interaction.value)
+    elif not (interaction.command or interaction.shared_message):
+        return None
+    reply = commands.run_command(connection, interaction)
+    if interaction.command and isinstance(reply, Message):
+        return provider.render_command_response(reply)
+    return partial(_open_dialog, provider, connection, interaction, reply, delivery)
+
+
+def _open_dialog(
+    provider: SupportsChat, connection: Connection, interaction: ChatInteraction, dialog: Dialog, delivery: str
+) -> str:
+    """Open the dialog and return the response body. If that fails, tell the user why and how to retry."""
+    if not isinstance(provider, SupportsDialogs):
+        return provider.render_command_response(Message(f"{connection.name} does not support forms. Use the portal."))
+    attempt = AttemptContext(delivery, str(uuid4()), delivery, "Chat command", OPEN_DIALOG_TIMEOUT_SECONDS)
+    outcome = provider.open_dialog(credentials.load_config(connection), interaction.trigger, dialog, attempt)
+    if outcome.kind is OutcomeKind.SUCCEEDED:
+        return ""
+    if outcome.kind is OutcomeKind.AMBIGUOUS:
+        text = f"{connection.name} did not confirm that the form opened. Nothing was changed."
+    else:
+        text = f"The form could not be opened. Nothing was changed. {outcome.message}"
+    if interaction.command:
+        return provider.render_command_response(commands.build_retry_message(text, interaction))
+    # Only the response to a command can carry a message.
+    enqueue(connection, f"{text} Try again.", reason=f"dialog:{delivery}"[:120], channel=interaction.user)
+    return ""
+
+
+def _handle_submission(
+    provider: SupportsDialogs, connection: Connection, interaction: ChatInteraction, submission: FormSubmission
+) -> str:
+    """Apply a form. After any error, the form stays open with everything that the user entered."""
+    person = accounts.find_linked_person(connection, interaction)
+    if person is None:
+        link_button = commands.build_account_link_button(connection, interaction)
+        return provider.render_next_dialog(Message(commands.NOT_LINKED_MESSAGE, buttons=(link_button,)), keep_form=True)
+    try:
+        return provider.render_next_dialog(submissions.submit(connection, interaction, by=person))
+    except ApplicationError as error:
+        if isinstance(error, ForbiddenError):
+            record_event(ACTION_DENIED, person, by=person, reason=error.message, path=f"chat:{submission.form[:40]}")
+        return _render_error(provider, submission, error)
+    except DatabaseError as error:
+        if (conflict := translate_write_conflict(error)) is None:
+            raise
+        return _render_error(provider, submission, conflict)
+
+
+def _render_error(provider: SupportsDialogs, submission: FormSubmission, error: ApplicationError) -> str:
+    """Show the error below the field that it names, or else below the first one."""
+    if not submission.values:
+        return provider.render_next_dialog(Message(error.message), keep_form=True)
+    field_name = error.extra.get("field", "")
+    return provider.render_form_errors(
+        {field_name if field_name in submission.values else next(iter(submission.values)): error.message}
+    )

@@ -1,0 +1,192 @@
+"""The chat form that proposes a rollback.
+
+Planning queries providers and can outlast the chat's response deadline. A submission is therefore only validated here;
+`submissions.plan_due_proposals` then calls `prepare_proposal` in a worker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from django.conf import settings
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import PROPOSE
+from apps.accounts.permissions import may_in_any_scope
+from apps.communications.chat.command_context import CommandContext, get_submitted_incident
+from apps.deployments.production import host_polling
+from apps.deployments.targets import candidates
+from apps.incidents.models import Incident
+from apps.playbooks.definition.playbook import Definition, Input
+from apps.playbooks.definition.vocabulary import InputKind
+from apps.playbooks.models import Playbook
+from apps.rollbacks import proposals
+from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
+from rollback_portal.sdk.capabilities.chat_forms import (
+    MAX_OPTION_VALUE_LENGTH,
+    MAX_OPTIONS,
+    Dialog,
+    FieldKind,
+    Form,
+    FormField,
+)
+
+INCIDENT_FORM, PROPOSAL_FORM = "propose-incident", "propose"
+TITLE = "Propose rollback"
+INPUT_PREFIX = "inputs."  # as in the `field` of a validation error
+HELP_BY_INPUT_KIND = {
+    InputKind.LIST: "Separate values with commas.",
+    InputKind.TIME: "In your portal time zone, such as 2026-01-31 14:05.",
+}
+PLANNING_MESSAGE = Message(
+    "Checking the providers and building the plan. You can close this window; the result is also sent to you as a "
+    "direct message.",
+    title="Planning rollback",
+)
+
+
+def build_first_form(context: CommandContext) -> Form:
+    """Return the proposal form or, if the incident is not clear from the command, a form that asks for it."""
+    may_in_any_scope(context.person, PROPOSE).raise_if_denied()
+    incident, version = context.find_incident()
+    if incident:
+        return build_proposal_form(context.person, incident, {"target": version})
+    incident_field = context.build_incident_field(None, PROPOSE, active_only=True)
+    return Form(INCIDENT_FORM, TITLE, "Next", (incident_field,), context={"target": version[:200]})
+
+
+def submit_incident(person: Person, submission: FormSubmission) -> Form:
+    """Continue with the proposal form of the selected incident."""
+    incident = get_submitted_incident(person, submission.values.get("incident", ""))
+    return build_proposal_form(person, incident, {"target": submission.context.get("target", "")})
+
+
+def build_proposal_form(person: Person, incident: Incident, values: Mapping[str, str], notice: str = "") -> Form:
+    """Return the form with `values` filled in and the selected playbook's inputs. Calls no provider."""
+    playbooks = _list_playbooks(person, incident)
+    playbook, definition = next((pair for pair in playbooks if pair[0].slug == values.get("playbook")), playbooks[0])
+    options = {playbook.slug: playbook.name} | {other.slug: other.name for other, _ in playbooks}
+    fields = (
+        FormField("playbook", "Playbook", FieldKind.SELECT, playbook.slug, tuple(options.items())[:MAX_OPTIONS]),
+        *_iter_target_fields(incident, values),
+        *(_build_input_field(declaration, values) for declaration in definition.inputs),
+    )
+    lines = (
+        notice,
+        f"{incident.reference} {incident.severity}: {incident.title}",
+        "Nothing runs until the plan is reviewed and approved or started.",
+        f"Full form with a preview of the steps: {settings.BASE_URL}{reverse('rollbacks:new')}?incident={incident.pk}",
+    )
+    form_context = {"incident": str(incident.pk), "playbook": playbook.slug}
+    return Form(PROPOSAL_FORM, TITLE, TITLE, fields, "\n".join(filter(None, lines)), form_context)
+
+
+def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
+    """Validate the proposal, or show the form again if the selected playbook has inputs that it did not include."""
+    incident, playbook, definition = _resolve_selection(person, submission)
+    if definition.inputs and playbook.slug != submission.context.get("playbook"):
+        notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
+        return build_proposal_form(person, incident, submission.values, notice)
+    proposals.validate_inputs(definition, _read_inputs(definition, submission.values))
+    return PLANNING_MESSAGE
+
+
+def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[ProposalInput, PlanDraft]:
+    """Build the plan. Calls providers, so it must run outside a transaction. Raises ApplicationError."""
+    incident, playbook, definition = _resolve_selection(person, submission)
+    incident.environment = host_polling.poll_now(incident.environment)
+    assert playbook.published is not None
+    return proposals.prepare(
+        incident,
+        by=person,
+        revision=playbook.published,
+        target=proposals.select_target(incident, playbook.published, submission.values.get("target")),
+        inputs=_read_inputs(definition, submission.values),
+        reason=submission.values.get("reason", ""),
+    )
+
+
+def _list_playbooks(person: Person, incident: Incident) -> PlaybookOptions:
+    """Return the playbooks that the person can propose for the incident. Raises ApplicationError if there are none."""
+    may_propose(person, incident.environment).raise_if_denied()
+    if incident.resolved_at:
+        raise ApplicationError(f"{incident.reference} is resolved. Reopen it or declare a new incident to roll back.")
+    if playbooks := list_available(incident, "rollback"):
+        return playbooks
+    raise ApplicationError(f"No published playbook can run with the connections of {incident.environment}.")
+
+
+def _resolve_selection(person: Person, submission: FormSubmission) -> tuple[Incident, Playbook, Definition]:
+    incident = get_submitted_incident(person, submission.context.get("incident", ""))
+    for playbook, definition in _list_playbooks(person, incident):
+        if playbook.slug == submission.values.get("playbook"):
+            return incident, playbook, definition
+    raise InvalidInputError("This playbook is no longer available. Select another playbook.", field="playbook")
+
+
+def _iter_target_fields(incident: Incident, values: Mapping[str, str]) -> Iterator[FormField]:
+    """Yield the target select, and a reason if a target was rolled back before."""
+    environment = incident.environment
+    targets = candidates.list_targets(environment, incident.started_at, query_host=False)
+    targets = [target for target in targets if target.undoes_rollout or not target.is_live][:MAX_OPTIONS]
+    requested = values.get("target", "")
+    matches = [
+        target
+        for target in targets
+        if (requested in (str(target.deployment.pk), target.deployment.version) if requested else target.known_good)
+    ]
+    field = FormField(
+        "target",
+        "Roll back to",
+        required=False,
+        help=f"Last known live release: {environment.live.version if environment.live else 'unknown'}. "
+        "Defaults to the latest known good release.",
+    )
+    if requested and len(matches) != 1:  # not listed or ambiguous: keep the text, which planning resolves
+        yield replace(field, initial=requested)
+    elif targets:
+        options = tuple((str(target.deployment.pk), _format_target(target)) for target in targets)
+        initial = str(matches[0].deployment.pk) if matches else ""
+        yield replace(field, kind=FieldKind.SELECT, options=options, initial=initial)
+    if requested or any(target.deployment.rolled_back_by for target in targets):
+        help_text = "Required for a release that was rolled back before."
+        yield FormField("reason", "Reason", initial=values.get("reason", ""), required=False, help=help_text)
+
+
+def _format_target(target: candidates.Target) -> str:
+    return f"{target.deployment.version}: {'Known good' if target.known_good else target.rejection_reason}"
+
+
+def _build_input_field(declaration: Input, values: Mapping[str, str]) -> FormField:
+    name = INPUT_PREFIX + declaration.name
+    default = ", ".join(declaration.default) if isinstance(declaration.default, tuple) else declaration.default or ""
+    field = FormField(
+        name,
+        declaration.title,
+        initial=values.get(name, default),
+        required=declaration.required,
+        help=HELP_BY_INPUT_KIND.get(declaration.kind, ""),
+    )
+    choices = ("yes", "no") if declaration.kind is InputKind.YES_NO else declaration.choices
+    if not choices:
+        return field
+    if len(choices) > MAX_OPTIONS or not all(0 < len(choice) <= MAX_OPTION_VALUE_LENGTH for choice in choices):
+        return replace(field, help=f"One of: {', '.join(choices)}")
+    return replace(field, kind=FieldKind.SELECT, options=tuple((choice, choice) for choice in choices))
+
+
+def _read_inputs(definition: Definition, values: Mapping[str, str]) -> dict[str, Any]:
+    """Return the submitted playbook inputs. Lists are comma-separated."""
+    inputs: dict[str, Any] = {}
+    for declaration in definition.inputs:
+        if (text := values.get(INPUT_PREFIX + declaration.name)) is not None:
+            items = [item.strip() for item in text.split(",") if item.strip()]
+            inputs[declaration.name] = items if declaration.kind is InputKind.LIST else text
+    return inputs

@@ -1,0 +1,84 @@
+"""The `status` chat command. Without internal access, a user sees only what the stakeholder page shows."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE
+from apps.accounts.permissions import may_in_any_scope
+from apps.communications.chat import live_messages
+from apps.communications.chat.command_context import CommandContext, build_command_button, build_link_button
+from apps.communications.permissions import may_post_update
+from apps.communications.time_format import format_local_time
+from apps.communications.updates.posting import VISIBLE_AUDIENCES
+from apps.incidents.health import get_health
+from apps.incidents.models import Incident
+from apps.incidents.permissions import can_see_internal
+from apps.incidents.states import IncidentState
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.permissions import may_propose
+from apps.timeline.exceptions import InvalidInputError
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat import Message
+
+MAX_LISTED_INCIDENTS = 10
+
+
+def build_status(context: CommandContext) -> Message:
+    """Return the status of the incident that the command refers to, or a list of the active incidents."""
+    may_in_any_scope(context.person, SEE).raise_if_denied()
+    incident, remainder = context.find_incident()
+    if remainder:
+        raise InvalidInputError("Enter only an incident number, such as INC-7, or omit it to see active incidents.")
+    if incident is None:
+        return _list_active_incidents(context)
+    if can_see_internal(context.person, incident):
+        return _build_internal_status(context.person, incident)
+    card = live_messages.build_public_card(incident)
+    return replace(
+        card,
+        title=f"{incident.reference}: {card.title}",
+        text=card.text + _describe_latest_update(incident, Visibility.STAKEHOLDER),
+        buttons=(build_link_button("View status", incident.status_url),),
+    )
+
+
+def _list_active_incidents(context: CommandContext) -> Message:
+    active_incidents = context.incidents.active().order_by("severity", "-number")
+    lines = [_format_line(context.person, incident) for incident in active_incidents[:MAX_LISTED_INCIDENTS]]
+    if not lines:
+        return Message("No active incidents.")
+    if (unlisted_count := active_incidents.count() - len(lines)) > 0:
+        lines.append(f"and {unlisted_count} more")
+    button = build_link_button("View incidents", reverse("incidents:incidents"))
+    return Message("\n".join(lines), title="Active incidents", buttons=(button,))
+
+
+def _format_line(person: Person, incident: Incident) -> str:
+    severity = f" {incident.severity}" if can_see_internal(person, incident) else ""
+    return f"{incident.reference}{severity} ({IncidentState(incident.state).label}): {incident.title}"
+
+
+def _build_internal_status(person: Person, incident: Incident) -> Message:
+    card = live_messages.build_internal_card(incident)
+    facts = [*card.facts, f"Health: {get_health(incident.environment).text or 'Unknown'}"]
+    buttons = list(card.buttons)
+    if rollback := Rollback.objects.visible_to(person).filter(incident=incident).order_by("-proposed_at").first():
+        facts.append(f"Rollback: {rollback.reference}, {rollback.get_state_display()}")
+        buttons.append(build_link_button("View rollback", reverse("rollbacks:detail", args=[rollback.pk])))
+    if may_post_update(person, incident):
+        buttons.append(build_command_button("Post update", f"update {incident.reference}"))
+    if not incident.resolved_at and may_propose(person, incident.environment):
+        buttons.append(build_command_button("Propose rollback", f"propose {incident.reference}"))
+    text = card.text + _describe_latest_update(incident, Visibility.INTERNAL)
+    return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))
+
+
+def _describe_latest_update(incident: Incident, audience: Visibility) -> str:
+    update = incident.updates.filter(audience__in=VISIBLE_AUDIENCES[audience]).order_by("-created_at").first()
+    if update is None:
+        return ""
+    return f"\nLatest update ({format_local_time(incident.organisation, update.created_at)}): {update.text}"

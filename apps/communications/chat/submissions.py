@@ -1,0 +1,180 @@
+"""Applies submitted chat forms, once per dialog, and plans the rollbacks that they propose.
+
+Planning follows the usual pattern: claim (transaction) → query providers (no transaction) → save (only while the lease
+is held).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from dataclasses import asdict
+from datetime import timedelta
+from typing import Any
+from uuid import uuid4
+
+from django.db import transaction
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts import mfa_policy
+from apps.accounts.middleware import get_person_time_zone
+from apps.accounts.models import Person
+from apps.communications.chat import incident_forms, proposal_form
+from apps.communications.chat.command_context import build_link_button, get_submitted_incident
+from apps.communications.models import ChatSubmission
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.providers.connections import credentials
+from apps.providers.models import Connection
+from apps.rollbacks import proposals
+from apps.timeline.clock import database_now
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
+from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
+from rollback_portal.sdk.contract import AttemptContext, OutcomeKind
+
+logger = logging.getLogger(__name__)
+
+PLANNING_DELAY = timedelta(seconds=1)  # lets the response to the submission reach the chat before the result does
+LEASE_DURATION = timedelta(seconds=90)
+MAX_PLANNING_AGE = timedelta(minutes=5)  # after this, the user no longer expects a proposal to appear
+RETENTION = timedelta(days=7)
+TIMEOUT_SECONDS = 10.0
+SUBMIT_FUNCTIONS: dict[str, Callable[[Person, FormSubmission], Dialog]] = {
+    incident_forms.DECLARE_FORM: incident_forms.submit_declaration,
+    incident_forms.UPDATE_FORM: incident_forms.submit_update,
+    incident_forms.NOTE_FORM: incident_forms.submit_note,
+    proposal_form.INCIDENT_FORM: proposal_form.submit_incident,
+    proposal_form.PROPOSAL_FORM: proposal_form.submit_proposal,
+}
+
+
+@transaction.atomic
+def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) -> Dialog:
+    """Apply a submitted form and return the dialog to show next. Raises ApplicationError.
+
+    A repeated submission of a completed dialog returns the first result. The unique row makes a concurrent one wait.
+    """
+    submission = interaction.submission
+    assert submission is not None
+    mfa_policy.may_proceed(by).raise_if_denied()
+    if submission.form not in SUBMIT_FUNCTIONS:
+        raise InvalidInputError("This form is no longer supported. Run the command again.")
+    stored, is_new = ChatSubmission.objects.get_or_create(
+        organisation_id=connection.organisation_id,
+        connection=connection,
+        account=interaction.user[:80],
+        dialog_id=submission.dialog_id[:80],
+        defaults={"person": by},
+    )
+    if not is_new:
+        return _deserialize_result(stored.result)
+    with timezone.override(get_person_time_zone(by)):
+        dialog = SUBMIT_FUNCTIONS[submission.form](by, submission)
+    if not isinstance(dialog, Message):  # the dialog continues with another form
+        stored.delete()
+        return dialog
+    stored.result = _serialize_result(dialog)
+    if submission.form == proposal_form.PROPOSAL_FORM:
+        stored.pending = {"values": dict(submission.values), "context": dict(submission.context)}
+        stored.next_attempt_at = database_now() + PLANNING_DELAY
+    stored.save()
+    return dialog
+
+
+def plan_due_proposals() -> int:
+    """Plan and propose the submitted rollbacks, and report each result to its user. Return how many. Idempotent."""
+    count = 0
+    while stored := _claim_next():
+        with timezone.override(get_person_time_zone(stored.person)):
+            dialog = _plan_proposal(stored)
+        if dialog:
+            _update_dialog(stored, dialog)
+            count += 1
+    return count
+
+
+def delete_expired() -> int:
+    """Delete the submissions whose dialogs can no longer be open. Return how many."""
+    return ChatSubmission.objects.filter(created_at__lt=database_now() - RETENTION).delete()[0]
+
+
+@transaction.atomic
+def _claim_next() -> ChatSubmission | None:
+    """Lease the next due proposal. The lease expiry also identifies the claim."""
+    now = database_now()
+    due = ChatSubmission.objects.select_for_update(skip_locked=True, of=("self",)).filter(next_attempt_at__lte=now)
+    stored = due.select_related("connection", "person__user", "person__organisation").order_by("created_at").first()
+    if stored:
+        stored.next_attempt_at = now + LEASE_DURATION
+        stored.save(update_fields=["next_attempt_at"])
+    return stored
+
+
+def _plan_proposal(stored: ChatSubmission) -> Dialog | None:
+    """Create the proposal, and return the dialog that reports the result. None if the lease was lost."""
+    submission = FormSubmission(stored.dialog_id, proposal_form.PROPOSAL_FORM, **stored.pending)
+    claim = ChatSubmission.objects.filter(pk=stored.pk, next_attempt_at=stored.next_attempt_at)
+    try:
+        if database_now() - stored.created_at > MAX_PLANNING_AGE:
+            raise ApplicationError("Planning timed out. Try again, or propose the rollback in the portal.")
+        proposal_input, draft = proposal_form.prepare_proposal(stored.person, submission)
+        with transaction.atomic():
+            if not claim.update(next_attempt_at=None, pending={}):
+                return None
+            rollback = proposals.propose_deduplicated(proposal_input, draft)
+            button = build_link_button("Review plan", reverse("rollbacks:detail", args=[rollback.pk]))
+            text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"
+            result = Message(text, title="Rollback proposed", buttons=(button,))
+            ChatSubmission.objects.filter(pk=stored.pk).update(result=_serialize_result(result))
+            _send_direct_message(stored, f"{text}\n{button.url}")
+        return result
+    except ApplicationError as error:
+        notice = f"The rollback was not proposed. {error.message}"
+        dialog = _rebuild_form(stored.person, submission, notice)
+        with transaction.atomic():
+            if not claim.delete()[0]:  # deleting it allows the dialog to be submitted again
+                return None
+            _send_direct_message(stored, "\n".join([notice, *_list_entered_values(dialog)]))
+        return dialog
+
+
+def _rebuild_form(person: Person, submission: FormSubmission, notice: str) -> Dialog:
+    """Return the form with the user's values and the error, or only the error if no proposal is possible."""
+    try:
+        incident = get_submitted_incident(person, submission.context.get("incident", ""))
+        return proposal_form.build_proposal_form(person, incident, submission.values, notice)
+    except ApplicationError:
+        return Message(notice, title=proposal_form.TITLE)
+
+
+def _list_entered_values(dialog: Dialog) -> list[str]:
+    """Return a "label: value" line per filled field, for a user who has already closed the form."""
+    fields = dialog.fields if isinstance(dialog, Form) else ()
+    return [
+        f"{field.label}: {dict(field.options).get(field.initial, field.initial)}" for field in fields if field.initial
+    ]
+
+
+def _send_direct_message(stored: ChatSubmission, text: str) -> None:
+    enqueue(stored.connection, text, reason=f"submission:{stored.pk}", channel=stored.account)
+
+
+def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
+    """Show the result in the dialog. A failure is only logged: the dialog may be closed, and a message is queued."""
+    provider = get_chat_provider(stored.connection)
+    if not isinstance(provider, SupportsDialogs):
+        return
+    attempt = AttemptContext(str(stored.pk), str(uuid4()), str(stored.pk), "Proposal result", TIMEOUT_SECONDS)
+    outcome = provider.update_dialog(credentials.load_config(stored.connection), stored.dialog_id, dialog, attempt)
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        logger.info("Could not update dialog %s: %s", stored.dialog_id, outcome.message)
+
+
+def _serialize_result(message: Message) -> dict[str, Any]:
+    return {"title": message.title, "text": message.text, "buttons": [asdict(button) for button in message.buttons]}
+
+
+def _deserialize_result(result: Mapping[str, Any]) -> Message:
+    return Message(result["text"], result["title"], buttons=tuple(Button(**button) for button in result["buttons"]))

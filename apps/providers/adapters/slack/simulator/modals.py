@@ -1,0 +1,118 @@
+"""Simulated modals: triggers, the `views.*` methods, and the app's responses to submissions."""
+
+import uuid
+from typing import Any
+
+from apps.providers.simulation.messages import Request
+from apps.providers.simulation.world import World
+
+from .messages import next_ts
+from .workspace import Fields, Workspace, api_error, register_method
+
+TRIGGER_SECONDS = 3
+MAX_STORED_ITEMS = 100  # triggers and modals per workspace
+MAX_TITLE_LENGTH, MAX_BLOCKS, MAX_METADATA_LENGTH, MAX_OPTIONS = 24, 100, 3000, 100
+Modal = dict[str, Any]
+
+
+def issue_trigger(world: World, workspace: Workspace, user_id: str) -> str:
+    """Return a trigger ID that opens one modal for the user within `trigger_seconds`."""
+    trigger_id = f"{next_ts(world)}.{uuid.uuid4().hex}"
+    expires_at = world.now() + world.settings("slack").get("trigger_seconds", TRIGGER_SECONDS)
+    _store(workspace, "triggers", trigger_id, {"user": user_id, "expires_at": expires_at, "is_used": False})
+    return trigger_id
+
+
+@register_method("views.open", writes=True)
+def open_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Open a modal in exchange for a trigger. It replaces the user's open modal, if any."""
+    trigger = workspace.get("triggers", {}).get(str(fields.get("trigger_id")))
+    if trigger is None:
+        raise api_error("invalid_trigger_id")
+    if trigger["is_used"]:
+        raise api_error("exchanged_trigger_id")
+    if world.now() > trigger["expires_at"]:
+        raise api_error("expired_trigger_id")
+    view = _validate_view(fields.get("view"))
+    trigger["is_used"] = True
+    for open_modal in list_open_modals(workspace, trigger["user"]):
+        open_modal["is_open"] = False
+    modal = _add_modal(workspace, trigger["user"], view)
+    request.record_effect("open_view", view=modal["id"], user=modal["user"])
+    return {"view": {**view, "id": modal["id"]}}
+
+
+@register_method("views.update", writes=True)
+def update_view(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Replace the view of an open modal."""
+    modal = workspace.get("modals", {}).get(str(fields.get("view_id")))
+    if modal is None or not modal["is_open"]:
+        raise api_error("not_found")
+    modal.update(view=_validate_view(fields.get("view")), errors={}, values={})
+    request.record_effect("update_view", view=modal["id"])
+    return {"view": {**modal["view"], "id": modal["id"]}}
+
+
+def list_open_modals(workspace: Workspace, user_id: str) -> list[Modal]:
+    """Return the user's stack of open modals. The last one is on top."""
+    return [modal for modal in workspace.get("modals", {}).values() if modal["is_open"] and modal["user"] == user_id]
+
+
+def list_inputs(modal: Modal) -> list[dict[str, Any]]:
+    return [block for block in modal["view"]["blocks"] if block["type"] == "input"]
+
+
+def get_value(modal: Modal, block: dict[str, Any]) -> str:
+    """Return what the user entered in an input block, or else its initial value."""
+    element = block["element"]
+    option: dict[str, Any] = element.get("initial_option") or next(iter(element.get("initial_options", [])), {})
+    return str(modal["values"].get(block["block_id"], element.get("initial_value") or option.get("value", "")))
+
+
+def apply_response(workspace: Workspace, modal: Modal, response: dict[str, Any]) -> None:
+    """Apply the app's response to a submission. An empty response closes the modal."""
+    action = response.get("response_action")
+    if action == "errors":
+        if not response["errors"].keys() <= {block["block_id"] for block in list_inputs(modal)}:
+            raise ValueError("An error names a block that is not an input of the view.")
+        modal["errors"] = response["errors"]
+    elif action == "update":
+        modal.update(view=_validate_view(response["view"]), errors={}, values={})
+    elif action == "push":
+        _add_modal(workspace, modal["user"], _validate_view(response["view"]))
+    else:
+        modal["is_open"] = False
+
+
+def _add_modal(workspace: Workspace, user_id: str, view: dict[str, Any]) -> Modal:
+    view_id = f"V{uuid.uuid4().hex[:10].upper()}"
+    modal = {"id": view_id, "user": user_id, "view": view, "is_open": True, "errors": {}, "values": {}}
+    _store(workspace, "modals", view_id, modal)
+    return modal
+
+
+def _store(workspace: Workspace, collection: str, key: str, item: dict[str, Any]) -> None:
+    items = workspace.setdefault(collection, {})
+    items[key] = item
+    if len(items) > MAX_STORED_ITEMS:
+        del items[next(iter(items))]
+
+
+def _validate_view(view: Any) -> dict[str, Any]:
+    """Return the view. Raises `invalid_arguments` if it breaks a rule that is relevant to the portal."""
+    if not isinstance(view, dict) or view.get("type") != "modal" or not isinstance(view.get("title"), dict):
+        raise api_error("invalid_arguments")
+    blocks = view.get("blocks") or []
+    inputs = [block for block in blocks if block.get("type") == "input"]
+    option_lists = [block["element"].get("options") for block in inputs if block["element"]["type"] == "static_select"]
+    rules = {
+        "invalid title length": 0 < len(view["title"].get("text", "")) <= MAX_TITLE_LENGTH,
+        "invalid number of blocks": 0 < len(blocks) <= MAX_BLOCKS,
+        "private_metadata is too long": len(view.get("private_metadata", "")) <= MAX_METADATA_LENGTH,
+        "a view with inputs needs a submit button": not inputs or "submit" in view,
+        "duplicate block_id": len({block.get("block_id") for block in inputs}) == len(inputs),
+        "invalid number of options": all(0 < len(options or []) <= MAX_OPTIONS for options in option_lists),
+    }
+    if messages := [f"[ERROR] {message}" for message, is_met in rules.items() if not is_met]:
+        raise api_error("invalid_arguments", response_metadata={"messages": messages})
+    return view
