@@ -99,7 +99,7 @@ def test_versions_match_without_v_prefix(environment):
     assert redeployment.get_pin_block_reason(environment, "2.31.0")
     # Unpinned: the bad release is still recognised as rolled back.
     environment.pins.update(lifted_at=timezone.now())
-    bad.taken_back_by = "RB-7"
+    bad.rolled_back_by = "RB-7"
     bad.save()
     assert "RB-7" in redeployment.get_rolled_back_reason(environment, "2.31.0")
 

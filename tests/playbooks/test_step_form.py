@@ -155,7 +155,7 @@ def test_provider_check_form_has_field_per_parameter(mavericks, rae, monkeypatch
     RevisionFactory(organisation=mavericks, content=text, published=True)
     client = browser_for(rae)
     html = client.get(f"{PLAYBOOK_URL}/draft/steps/4/").content.decode()
-    assert "Foreign: Share of failed requests" in html
+    assert "Foreign check: Share of failed requests" in html
     assert "Upper threshold" in html
     form_data = {
         "name": "Errors",

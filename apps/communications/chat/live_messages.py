@@ -86,7 +86,7 @@ def record_posted_content(notification: Any, message: Message) -> None:
 
 
 def _claim_due() -> list[LiveMessage]:
-    """Claim due messages by setting `look_at` to the lease expiry, which also identifies the claim."""
+    """Claim due messages by setting `next_check_at` to the lease expiry, which also identifies the claim."""
     now = database_now()
     with transaction.atomic():
         due = LiveMessage.objects.select_for_update(skip_locked=True, of=("self",))

@@ -119,7 +119,7 @@ def mark_rolled_back(previous: Deployment, target: Deployment, *, by: str) -> No
 
 
 def format_run_label(rollback: Any) -> str:
-    """Return the label that identifies a run in a deployment's `taken_back_by`."""
+    """Return the label that identifies a run in a deployment's `rolled_back_by`."""
     # Do not reword: stored labels are matched by prefix in `_clear_rolled_back_marks`.
     return f"{rollback.reference} because of {rollback.incident.reference}"
 

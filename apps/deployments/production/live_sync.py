@@ -314,7 +314,7 @@ def has_fresh_host_report(environment: Environment) -> bool:
 
 
 def serialize_host_report(report: HostReport) -> dict[str, Any]:
-    """Return the report in the format of `Environment.host_says`."""
+    """Return the report in the format of `Environment.host_report`."""
     return {
         "host": report.host,
         "at": report.fetched_at.isoformat(),
