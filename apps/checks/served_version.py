@@ -54,11 +54,10 @@ def parse_version(response: Response, endpoint: dict[str, Any]) -> VersionReadin
         else _read_json_path(response, str(endpoint.get("json") or ""))
     )
     if version:
-        return VersionReading(version[:100], f"is serving {version[:100]}", response.status)
+        return VersionReading(version[:100], f"The public URL is serving {version[:100]}.", response.status)
     source_label = f"the {endpoint['header']} header" if endpoint.get("header") else f"“{endpoint.get('json')}”"
-    return VersionReading(
-        None, f"returned {response.status} without {source_label}, so the version is unknown", response.status
-    )
+    text = f"The public URL returned {response.status} without {source_label}, so the version is unknown."
+    return VersionReading(None, text, response.status)
 
 
 def check_serving(environment: Environment, deployment: Deployment) -> ServingCheck:
@@ -67,8 +66,8 @@ def check_serving(environment: Environment, deployment: Deployment) -> ServingCh
     if reading.version is None:
         return ServingCheck(UNREADABLE, reading.text)
     if matches_deployment(reading.version, deployment):
-        return ServingCheck(SATISFIED, f"is serving {reading.version}", reading.version)
-    return ServingCheck(NOT_YET, f"is still serving {reading.version}", reading.version)
+        return ServingCheck(SATISFIED, f"{environment.public_url} is serving {reading.version}.", reading.version)
+    return ServingCheck(NOT_YET, f"{environment.public_url} is still serving {reading.version}.", reading.version)
 
 
 def matches_deployment(version: str, deployment: Deployment) -> bool:

@@ -157,12 +157,10 @@ def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Jo
     """Check whether the public URL serves this deployment."""
     with journal.capture():
         serving_result = check_serving(rollback.environment, deployment)
-    journal.add_line(f"public URL: {serving_result.text}")
+    journal.add_line(serving_result.text)
     status = VerificationStatus.SATISFIED if serving_result.proof == "satisfied" else VerificationStatus.NOT_YET
     mark = "done" if status is VerificationStatus.SATISFIED else "running"
-    return Verification(
-        status, serving_result.text, ((mark, f"{rollback.environment.public_url} {serving_result.text}"),)
-    )
+    return Verification(status, serving_result.text, ((mark, serving_result.text),))
 
 
 def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal) -> Verification:
