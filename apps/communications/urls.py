@@ -2,6 +2,7 @@
 
 from django.urls import path
 
+from apps.communications.views import composer
 from apps.communications.views import (
     chat,
     maintenance,
@@ -57,6 +58,7 @@ urlpatterns = [
     path("incidents/<uuid:pk>/updates/<uuid:update_id>/deliveries/<uuid:route>/", routes.send_to_route, name="send"),
     path("incidents/<uuid:pk>/links/", shared_links.link_list, name="links"),
     path("incidents/<uuid:pk>/links/<uuid:link_id>/revocation/", shared_links.revoke_link, name="revocation"),
+    path("incidents/<uuid:pk>/composer/", composer.compose, name="compose"),
     path("incidents/<uuid:pk>/updates/", updates.create_update, name="create_update"),
     path("incidents/<uuid:pk>/updates/<uuid:update_id>/", updates.edit_update, name="edit_update"),
     path("incidents/<uuid:pk>/status-page-exclusion/", updates.mark_not_public, name="create_public_silence"),

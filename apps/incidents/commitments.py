@@ -27,6 +27,7 @@ class FollowUp:
     completed_at: datetime | None = None
     evidence: str = ""
     url: str = ""
+    is_checklist_item: bool = False
 
     @property
     def pk(self) -> str:

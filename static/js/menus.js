@@ -2,8 +2,12 @@
 {
   const getOpenMenus = () => document.querySelectorAll("details.menu[open]");
   document.addEventListener("click", (event) => {
-    for (const menu of getOpenMenus()) if (!menu.contains(event.target)) menu.open = false;
+    for (const menu of getOpenMenus()) if (!event.composedPath().includes(menu)) menu.open = false;
   });
+  // Not every browser opens a <details> element when a link points to its content.
+  const openLinkedMenu = () => document.getElementById(location.hash.slice(1))?.closest("details.menu")?.setAttribute("open", "");
+  addEventListener("hashchange", openLinkedMenu);
+  openLinkedMenu();
   document.addEventListener("keydown", (event) => {
     if (event.key !== "Escape") return;
     for (const menu of getOpenMenus()) {

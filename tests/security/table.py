@@ -467,6 +467,7 @@ INCIDENTS = {
     "communications:status_now": REQUIRES_SEE,
     "communications:status_stream": REQUIRES_SEE,
     "communications:follow": REQUIRES_SEE,
+    "communications:compose": requires(COMMUNICATE, body={"audience": "internal", "text": "Investigating."}),
     "communications:create_update": requires(COMMUNICATE, body={"audience": "internal", "text": "We look."}),
     "communications:edit_update": requires(COMMUNICATE, body={"text": "We look."}),
     "communications:create_public_silence": requires(COMMUNICATE, body=REASON),

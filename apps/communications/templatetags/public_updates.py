@@ -4,22 +4,17 @@ from __future__ import annotations
 
 from django import template
 
-from apps.communications.status_labels import PHASES
+from apps.communications.permissions import may_post_update
 from apps.communications.updates import unannounced_incidents
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
 register = template.Library()
 register.simple_tag(unannounced_incidents.needs_public_decision)
+register.simple_tag(may_post_update)
 
 
 @register.simple_tag
 def public_update_waiver(incident: Incident) -> object:
     """Return the decision not to publish the incident, with its author and reason, or None."""
     return getattr(incident, "public_update_waiver", None)
-
-
-@register.filter
-def default_update_text(incident: Incident) -> str:
-    """Return default text for the incident's first update, or an empty string if it already has one."""
-    return "" if incident.updates.exists() else PHASES.get(IncidentState(incident.state), "")

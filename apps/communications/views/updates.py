@@ -8,9 +8,10 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import add_form_error
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.communications.models import PendingUpdate
@@ -76,18 +77,11 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
     may_post_update(request.person, incident).raise_if_denied()
     templates = list_templates(incident)
     template = _get_selected_template(request, incident, templates)
-    form = UpdateForm(request.POST or None, initial=_get_initial(request, template))
+    initial = get_template_values(template) if template else {"audience": request.GET.get("audience", "")}
+    form = UpdateForm(request.POST or None, initial=initial)
     if form.is_valid():
-        try:
-            outcome = lifecycle.post_update(incident, by=request.person, **_get_update_kwargs(form))
-        except InvalidInputError as error:
-            add_form_error(form, error)
-        else:
-            if isinstance(outcome, ApprovalRequest):
-                messages.info(request, "Approval requested. The update will be published once it is approved.")
-                return redirect("communications:waiting", incident.pk)
-            messages.success(request, "Update posted.")
-            return redirect(incident)
+        with capture_form_errors(form):
+            return redirect(submit_update(request, incident, form))
     context = {
         "form": form,
         "incident": incident,
@@ -157,8 +151,15 @@ def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse
     return redirect("communications:waiting", incident.pk)
 
 
-def _get_update_kwargs(form: UpdateForm) -> dict[str, Any]:
-    return {**form.cleaned_data, "phase": form.cleaned_data["phase"] or None}
+def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str:
+    """Post the update in a valid form, or request its approval. Return the URL to redirect to."""
+    fields = {name: form.cleaned_data[name] for name in UpdateForm.base_fields}
+    outcome = lifecycle.post_update(incident, by=request.person, **fields)
+    if isinstance(outcome, ApprovalRequest):
+        messages.info(request, "Approval requested. The update will be published once it is approved.")
+        return reverse("communications:waiting", args=[incident.pk])
+    messages.success(request, "Update posted.")
+    return incident.get_absolute_url()
 
 
 def _get_selected_template(
@@ -170,10 +171,8 @@ def _get_selected_template(
     return render_template(incident, name) if is_selected else None
 
 
-def _get_initial(request: Request, template: MessageTemplate | None) -> dict[str, Any]:
-    """Return the form's initial values from the template, or only the audience from the query string."""
-    if template is None:
-        return {"audience": request.GET.get("audience", "")}
+def get_template_values(template: MessageTemplate) -> dict[str, Any]:
+    """Return the update form's values for a template."""
     cadence = str(template.cadence_minutes or "")
     next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"
     return {

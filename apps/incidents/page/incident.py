@@ -1,4 +1,4 @@
-"""Context for an incident's page: summary, rollbacks, checklists and timeline. Shared by page and stream."""
+"""Context for an incident's page: summary, rollbacks, follow-ups and timeline. Shared by page and stream."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.incidents.commitments import list_open_follow_ups
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import build_situation
+from apps.incidents.page.situation import build_header_context, build_situation
 from apps.incidents.page.timeline import get_latest_entries
 from apps.incidents.streams import INTERNAL
 
@@ -16,15 +17,22 @@ from apps.incidents.streams import INTERNAL
 def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, Any]:
     """Return the template context for the fragments of an incident's page."""
     entries, has_earlier = get_latest_entries(incident.pk, INTERNAL, oldest_first=oldest_first)
+    situation = build_situation(incident, person)
+    checklists = list(incident.checklists.prefetch_related("items__completions__person"))
+    follow_ups = [follow_up for follow_up in list_open_follow_ups(incident) if not follow_up.is_checklist_item]
+    open_item_count = sum(item.state == "open" for checklist in checklists for item in checklist.items.all())
     return {
-        "situation": build_situation(incident, person),
+        "situation": situation,
+        "strip": build_header_context(incident, "incident", situation),
         "incident": incident,
         "rollbacks": list(
             incident.rollbacks.select_related("approval_request", "requester")
             .prefetch_related("stages")
             .order_by("-proposed_at")
         ),
-        "checklists": list(incident.checklists.prefetch_related("items__completions__person")),
+        "checklists": checklists,
+        "follow_ups": follow_ups,
+        "open_follow_up_count": len(follow_ups) + open_item_count,
         "entries": entries,
         "has_earlier": has_earlier,
         "oldest_first": oldest_first,

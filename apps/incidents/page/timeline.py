@@ -16,6 +16,7 @@ from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
 
 PAGE_SIZE = 40
+MAX_LATEST_ENTRIES = 20  # on the incident page
 
 ICONS = (
     ("incident.declared", "flag"),
@@ -134,15 +135,15 @@ def get_latest_entries(incident_id: Any, audience: str, *, oldest_first: bool = 
     Fine-grained engine events are omitted; `get_page` includes them.
     """
     events = get_visible_events(incident_id, audience).exclude(kind__in=[*list_verbose_kinds(), *HIDDEN_KINDS])
-    latest_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])
+    latest_events = list(events.order_by("-seq")[: MAX_LATEST_ENTRIES + 1])
     entries = _build_entries(
         incident_id,
         audience,
-        latest_events[:PAGE_SIZE],
+        latest_events[:MAX_LATEST_ENTRIES],
         is_first_page=True,
-        is_last_page=len(latest_events) <= PAGE_SIZE,
+        is_last_page=len(latest_events) <= MAX_LATEST_ENTRIES,
     )
-    return (entries[::-1] if oldest_first else entries), len(latest_events) > PAGE_SIZE
+    return (entries[::-1] if oldest_first else entries), len(latest_events) > MAX_LATEST_ENTRIES
 
 
 def get_page(

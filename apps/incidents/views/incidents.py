@@ -139,8 +139,6 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     extra_context = {
         "related_info": get_related_info(incident, request.person),
         "may_lead": may_lead(request.person, incident),
-        "rights": get_permissions(request.person),
-        "note_form": NoteForm(auto_id="note_%s"),
         "severity_form": SeverityForm(incident=incident, person=request.person),
         "affected_form": AffectedForm(incident=incident, auto_id="affected_%s"),
         "cause_form": CauseForm(incident=incident, person=request.person),
@@ -148,8 +146,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
         "resolve_form": ResolveForm(auto_id="resolve_%s"),
         "reopen_form": ReopenForm(auto_id="reopen_%s"),
     }
-    header = build_header_context(incident, "incident", context["situation"])
-    return render(request, "incidents/incident.html", {**context, **extra_context, "strip": header, "cursor": cursor})
+    return render(request, "incidents/incident.html", {**context, **extra_context, "cursor": cursor})
 
 
 @require_GET

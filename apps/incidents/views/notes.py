@@ -6,17 +6,18 @@ from uuid import UUID
 
 from django.contrib import messages
 from django.core.files.uploadedfile import UploadedFile
+from django.forms import Form
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import add_form_error
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.incidents import notes
-from apps.incidents.models import Attachment, Note
+from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.forms import EditNoteForm, NoteForm
 from apps.incidents.views.lookup import get_internal_incident
@@ -30,18 +31,19 @@ def create_note(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     form = NoteForm(request.POST)
     if form.is_valid():
-        try:
-            notes.add_note(
-                incident, by=request.person, files=read_uploads(request.FILES.getlist("files")), **form.cleaned_data
-            )
-        except InvalidInputError as error:
-            add_form_error(form, error)
-        else:
-            messages.success(request, "Note added.")
-            show_dst_notes(request, form)
-            return redirect(incident)
+        with capture_form_errors(form):
+            return redirect(submit_note(request, incident, form))
     context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
     return render(request, "incidents/note_not_saved.html", context, status=422)
+
+
+def submit_note(request: Request, incident: Incident, form: Form) -> str:
+    """Add the note in a valid form, with the uploaded files. Return the URL to redirect to."""
+    fields = {name: form.cleaned_data[name] for name in NoteForm.base_fields}
+    notes.add_note(incident, by=request.person, files=read_uploads(request.FILES.getlist("files")), **fields)
+    messages.success(request, "Note added.")
+    show_dst_notes(request, form)
+    return incident.get_absolute_url()
 
 
 @require_http_methods(["GET", "POST"])

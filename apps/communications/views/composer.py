@@ -1,0 +1,81 @@
+"""The view behind the incident page's composer."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import UUID
+
+from django.contrib import messages
+from django.http import HttpResponse
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_POST
+
+from apps.accounts.form_posts import add_form_error
+from apps.accounts.requests import Request
+from apps.communications.updates.message_templates import list_templates, render_template
+from apps.communications.views.composer_form import AUDIENCES, ComposerForm
+from apps.communications.views.updates import get_template_values, submit_update
+from apps.incidents.models import Incident
+from apps.incidents.page.situation import build_header_context
+from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views.notes import submit_note
+from apps.timeline.exceptions import ApplicationError
+
+
+@require_POST
+def compose(request: Request, pk: UUID) -> HttpResponse:
+    """Add a note, post an update, or list or insert templates. The input is redisplayed unless it was saved."""
+    incident = get_internal_incident(request, pk)
+    form = ComposerForm(request.POST, request.FILES, incident=incident, person=request.person)
+    try:
+        form.permission.raise_if_denied()
+        if "template" in request.POST:
+            return _render_templates(request, form)
+        if form.is_valid():
+            next_url = submit_note(request, incident, form) if form.is_note else submit_update(request, incident, form)
+            return _redirect_after_save(request, next_url)
+    except ApplicationError as error:
+        add_form_error(form, error)
+        return _render_composer(request, incident, {"form": form}, status=error.status)
+    return _render_composer(request, incident, {"form": form}, status=422)
+
+
+def _redirect_after_save(request: Request, url: str) -> HttpResponse:
+    """Redirect to `url`. The event tells static/js/composer.js to discard its draft."""
+    if _is_htmx(request):
+        return HttpResponse(status=204, headers={"HX-Trigger": "portal:composer-saved", "HX-Redirect": url})
+    return redirect(url)
+
+
+def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpResponse:
+    """List the templates, or append the named one to the typed text."""
+    submitted_form.may_post_update.raise_if_denied()
+    incident, values = submitted_form.incident, request.POST.dict()
+    context: dict[str, Any]
+    if name := request.POST["template"]:
+        template = render_template(incident, name)
+        typed_text, typed_audience = request.POST.get("text", "").strip(), request.POST.get("audience", "")
+        values |= get_template_values(template)
+        if typed_text and typed_text != submitted_form.default_update_text:
+            values["text"] = f"{typed_text}\n\n{template.text}"
+            if typed_audience in AUDIENCES:  # neither text may reach a wider audience than it was written for
+                values["audience"] = min(typed_audience, template.audience, key=AUDIENCES.index)
+        context = {"template_problem": template.problem}
+    else:
+        context = {"message_templates": list_templates(incident), "show_templates": True}
+    form = ComposerForm(incident=incident, person=request.person)
+    form.initial |= values
+    return _render_composer(request, incident, {**context, "form": form})
+
+
+def _render_composer(request: Request, incident: Incident, context: dict[str, Any], status: int = 200) -> HttpResponse:
+    """Render the composer in place for htmx, and on a page of its own without JavaScript."""
+    context = {**context, "incident": incident}
+    if _is_htmx(request):
+        return render(request, "communications/_composer.html", context, status=status)
+    context["strip"] = build_header_context(incident)
+    return render(request, "communications/composer.html", context, status=status)
+
+
+def _is_htmx(request: Request) -> bool:
+    return request.headers.get("HX-Request") == "true"

@@ -1,0 +1,72 @@
+"""The form of the incident page's composer, which writes either an internal note or a status update."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any
+
+from django import forms
+
+from apps.accounts.models import Person
+from apps.communications.permissions import may_post_update
+from apps.communications.status_labels import PHASES
+from apps.communications.views.forms import UpdateForm
+from apps.incidents.models import Incident
+from apps.incidents.permissions import may_lead
+from apps.incidents.states import IncidentState
+from apps.incidents.views.forms import NoteForm
+from apps.timeline.exceptions import PermissionResult
+from apps.timeline.models import Visibility
+
+NOTE = "note"
+AUDIENCE_CHOICES = (  # narrowest first
+    (NOTE, "Internal note"),
+    (Visibility.INTERNAL, "Team update"),
+    (Visibility.STAKEHOLDER, "Stakeholder update"),
+    (Visibility.PUBLIC, "Public update"),
+)
+AUDIENCES = [audience for audience, _ in AUDIENCE_CHOICES]
+
+
+class ComposerForm(UpdateForm):
+    """The fields of a status update and of a note. `audience` selects which of them apply."""
+
+    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES, widget=forms.RadioSelect)
+    text = forms.CharField(label="Message", max_length=4000, widget=forms.Textarea(attrs={"rows": 3}))
+    occurred_at = NoteForm.base_fields["occurred_at"]
+
+    def __init__(
+        self, data: Any = None, files: Any = None, *, incident: Incident, person: Person, audience: str = ""
+    ) -> None:
+        super().__init__(data, files, auto_id="composer_%s")
+        self.incident = incident
+        self.may_add_note = may_lead(person, incident)
+        self.may_post_update = may_post_update(person, incident)
+        if audience not in AUDIENCES:
+            audience = Visibility.STAKEHOLDER if self.may_post_update and not self.may_add_note else NOTE
+        self.initial = {"audience": audience, "text": "" if audience == NOTE else self.default_update_text}
+
+    @cached_property
+    def default_update_text(self) -> str:
+        """The suggested text of the incident's first update. Empty once it has one."""
+        return "" if self.incident.updates.exists() else PHASES.get(IncidentState(self.incident.state), "")
+
+    @property
+    def is_note(self) -> bool:
+        return self["audience"].value() == NOTE
+
+    @property
+    def permission(self) -> PermissionResult:
+        """Whether the user may write for the selected audience."""
+        return self.may_add_note if self.is_note else self.may_post_update
+
+    @property
+    def has_option_errors(self) -> bool:
+        """True if a field in the collapsed options is invalid."""
+        return any(name in self.errors for name in ("occurred_at", "phase", "channel"))
+
+    def clean(self) -> None:
+        if not self.is_note:
+            self.errors.pop("occurred_at", None)  # hidden for updates
+            if self.files:
+                self.add_error(None, "Only internal notes can have attachments. Nothing was posted.")
