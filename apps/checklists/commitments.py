@@ -44,7 +44,15 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         elif (completion := item.latest_completion) and item.state != "open":
             completed_at = completion.at
             evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"
-        yield FollowUp(item.text, item.assignee_label, item.due_at, completed_at, evidence, _get_item_url(item), is_checklist_item=True)
+        yield FollowUp(
+            item.text,
+            item.assignee_label,
+            item.due_at,
+            completed_at,
+            evidence,
+            _get_item_url(item),
+            is_checklist_item=True,
+        )
 
 
 def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:

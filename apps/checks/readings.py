@@ -5,24 +5,22 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import Any
 from uuid import UUID
 
 from django.db import connection
 from django.db.models import Count, Q, Sum
 from django.utils import timezone
 
+from apps.checks.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
 from apps.checks.models import ProbeRound
 from apps.deployments.models import Environment
-from apps.incidents.health import Measurement
+from apps.incidents.health import ERROR_RATE, Measurement, format_percent
 from apps.incidents.page.chart import Point, Readings
 
 MAX_CHART_POINTS = 240
 DEFAULT_PROBE_INTERVAL = timedelta(seconds=10)
-CURRENT_WINDOW = timedelta(seconds=60)  # a small latest round is topped up from this window
-RECENT_ROUND_COUNT = 6  # one minute at the default interval
 LATEST_ROUND_WINDOW = timedelta(seconds=9)  # covers only the latest round
-MIN_SAMPLE_SIZE = 20  # smaller samples are shown as "1 of 6"
 MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
 BASELINE_WINDOW = timedelta(hours=1)  # the period before the release went live
@@ -31,19 +29,25 @@ BASELINE_WINDOW = timedelta(hours=1)  # the period before the release went live
 def get_error_rate_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
     """Return (timestamp, error rate) points from `since`, oldest first, downsampled for the chart.
 
-    Gaps in the data get a point with no value, so that the line is not drawn across them.
+    Each point is the rolling window that ends there. Gaps in the data get a point with no value, so that the line is
+    not drawn across them.
     """
     until = until or timezone.now()
     bucket_seconds = max(DEFAULT_PROBE_INTERVAL.total_seconds(), (until - since).total_seconds() / MAX_CHART_POINTS)
     with connection.cursor() as cursor:
         cursor.execute(
-            """SELECT max(at), 100.0 * sum(failures) / nullif(sum(requests), 0) FROM checks_proberound
-               WHERE environment_id = %s AND at >= %s AND at <= %s
-               GROUP BY date_bin(make_interval(secs => %s), at, %s) ORDER BY 1""",
-            [environment.pk, since, until, bucket_seconds, since],
+            """SELECT sum(requests), sum(failures), max(at) FROM checks_proberound
+               WHERE environment_id = %s AND at >= %s AND at <= %s AND requests > 0
+               GROUP BY date_bin(make_interval(secs => %s), at, %s), at >= %s ORDER BY 3 DESC""",
+            [environment.pk, since - MAX_WINDOW, until, bucket_seconds, since, environment.live_since or since],
         )
-        points = [(timestamp, float(percent)) for timestamp, percent in cursor.fetchall() if percent is not None]
-    return list(_insert_gap_markers(points, max(MAX_CHART_GAP, timedelta(seconds=4 * bucket_seconds))))
+        buckets = [ErrorSample(*row) for row in cursor.fetchall()]
+    windows = [
+        window
+        for index in reversed(range(len(buckets)))
+        if buckets[index].measured_at >= since and (window := sum_window(buckets[index:], environment.live_since))
+    ]
+    return list(_iter_points(windows, max(MAX_CHART_GAP, timedelta(seconds=4 * bucket_seconds))))
 
 
 def get_error_rates_since(environments: Iterable[Any], since: datetime) -> dict[Any, tuple[float, int]]:
@@ -62,19 +66,6 @@ def get_error_rates_since(environments: Iterable[Any], since: datetime) -> dict[
     }
 
 
-class ErrorSample(NamedTuple):
-    """Recent request and failure counts. `measured_at` is the time of the latest round."""
-
-    request_count: int
-    failure_count: int
-    measured_at: datetime
-
-    @property
-    def percent(self) -> float:
-        """The error rate, 0 to 100."""
-        return 100.0 * self.failure_count / self.request_count
-
-
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
     """Yield each environment's current error rate together with its threshold. One query."""
     with connection.cursor() as cursor:
@@ -83,42 +74,22 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
                  (SELECT at, requests, failures FROM checks_proberound
                   WHERE environment_id = e.id ORDER BY at DESC LIMIT %s) r
                WHERE e.id = ANY(%s) ORDER BY r.at DESC""",
-            [RECENT_ROUND_COUNT, [environment.pk for environment in environments]],
+            [MAX_ROUNDS_PER_WINDOW, [environment.pk for environment in environments]],
         )
         samples_by_environment = defaultdict(list)
         for pk, measured_at, request_count, failure_count in cursor.fetchall():
             samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
     for environment in environments:
-        if sample := _sum_latest_rounds(samples_by_environment[environment.pk], environment.live_since):
+        if sample := sum_window(samples_by_environment[environment.pk], environment.live_since):
             threshold = environment.error_limit_percent
-            text = f"{format_error_rate(sample)} (threshold {threshold:g}%)"
+            text = f"{format_percent(sample.percent)} error rate ({sample.description}, threshold {threshold:g}%)"
+            position = "above" if sample.percent > threshold else "within"
+            summary = f"The error rate is {position} the threshold"
+            is_stale = _is_stale(environment, sample.measured_at, now)
             yield (
                 environment.pk,
-                Measurement(
-                    sample.percent, threshold, text, sample.measured_at, _is_stale(environment, sample.measured_at, now)
-                ),
+                Measurement(sample.percent, threshold, text, sample.measured_at, is_stale, ERROR_RATE, summary),
             )
-
-
-def format_error_rate(sample: ErrorSample) -> str:
-    """Format the error rate as a percentage, or as counts if the sample is small."""
-    if sample.request_count < MIN_SAMPLE_SIZE:
-        return f"{sample.failure_count} of {sample.request_count} requests failed"
-    return f"{sample.percent:.3g}% error rate"
-
-
-def _sum_latest_rounds(rounds: Sequence[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
-    """Sum the latest rounds within CURRENT_WINDOW until the sample reaches MIN_SAMPLE_SIZE.
-
-    Rounds from earlier releases are ignored once the live release has been probed.
-    """
-    rounds = [sample for sample in rounds if live_since and sample.measured_at >= live_since] or rounds
-    request_count = failure_count = 0
-    for sample in rounds:
-        if request_count >= MIN_SAMPLE_SIZE or rounds[0].measured_at - sample.measured_at >= CURRENT_WINDOW:
-            break
-        request_count, failure_count = request_count + sample.request_count, failure_count + sample.failure_count
-    return ErrorSample(request_count, failure_count, rounds[0].measured_at) if request_count else None
 
 
 def _is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
@@ -137,11 +108,11 @@ def get_chart_metrics(
 ) -> Readings:
     """Return the summary metrics for the chart. `before` is when the suspect release went live. Two queries."""
     now = now or timezone.now()
-    rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:RECENT_ROUND_COUNT])
+    rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(None, None, None, None, "", None, stale=True)
     latest_round = rounds[0]
-    sample = _sum_latest_rounds(
+    sample = sum_window(
         [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds],
         environment.live_since,
     )
@@ -170,13 +141,17 @@ def get_chart_metrics(
         latest_round.at,
         stale=_is_stale(environment, latest_round.at, now),
         detail=latest_round.detail,
+        sample_description=sample.description if sample else "",
     )
 
 
-def _insert_gap_markers(points: list[tuple[datetime, float]], max_gap: timedelta) -> Iterator[Point]:
+def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
+    """Yield the chart's points. A window that has only begun to fill would swing between 0 and 100%, so skip it."""
+    min_request_count = min(MIN_SAMPLE_SIZE, max((window.request_count for window in windows), default=0)) / 2
     previous_at: datetime | None = None
-    for timestamp, percent in points:
-        if previous_at and timestamp - previous_at > max_gap:
+    for window in windows:
+        if previous_at and window.measured_at - previous_at > max_gap:
             yield previous_at + max_gap, None
-        yield timestamp, percent
-        previous_at = timestamp
+        if window.request_count >= min_request_count or window is windows[-1]:
+            yield window.measured_at, window.percent
+        previous_at = window.measured_at

@@ -2,9 +2,9 @@
 
 from django.urls import path
 
-from apps.communications.views import composer
 from apps.communications.views import (
     chat,
+    composer,
     maintenance,
     personal_messages,
     public_page,

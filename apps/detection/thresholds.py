@@ -15,7 +15,7 @@ from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
 from apps.detection.watch_polling import list_triggers
-from apps.incidents.health import Measurement
+from apps.incidents.health import ERROR_RATE, Measurement
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import TriggerLevel
 from apps.timeline.clock import is_recent
@@ -37,7 +37,11 @@ def iter_measurements(environments: Collection[Environment], now: datetime) -> I
                 continue
             text = trigger_state.text.rstrip(".")
             stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
-            yield watch.environment_id, Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale)
+            metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
+            yield (
+                watch.environment_id,
+                Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale, metric),
+            )
 
 
 def _reflects_current_health(trigger: Trigger) -> bool:

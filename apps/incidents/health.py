@@ -16,6 +16,8 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 
+ERROR_RATE = "error_rate"
+
 
 @dataclass(frozen=True)
 class Measurement:
@@ -26,6 +28,8 @@ class Measurement:
     text: str
     at: datetime
     stale: bool = False  # too old to reflect the current state
+    metric: str = ""  # set where several sources measure the same thing
+    summary: str = ""  # `text` without the value, if the incident's chart shows that
 
     @property
     def is_within_threshold(self) -> bool:
@@ -63,7 +67,19 @@ class Health:
     @property
     def text(self) -> str:
         """All breaches, or else the first fresh measurement, as text. Empty without fresh measurements."""
-        return "; ".join(measurement.text for measurement in self.breaches or self.fresh[:1])
+        return "; ".join(measurement.text for measurement in self._list_reported())
+
+    @property
+    def summary(self) -> str:
+        """`text` for a page that has the incident's chart, which is refreshed separately and shows the value."""
+        return "; ".join(measurement.summary or measurement.text for measurement in self._list_reported())
+
+    def _list_reported(self) -> list[Measurement]:
+        """Return the measurements to report, one for each metric. The synthetic check's has priority."""
+        by_metric: dict[str, Measurement] = {}
+        for measurement in sorted(self.breaches or self.fresh, key=lambda measurement: not measurement.summary):
+            by_metric.setdefault(measurement.metric or measurement.text, measurement)
+        return list(by_metric.values())[: None if self.breaches else 1]
 
     def as_json(self) -> dict[str, Any]:
         """Serialize the health for the API."""
@@ -94,6 +110,11 @@ def get_health_by_environment(environments: Collection[Environment], now: dateti
 def get_health(environment: Environment, now: datetime | None = None) -> Health:
     """Return the health of one environment."""
     return get_health_by_environment([environment], now)[environment.pk]
+
+
+def format_percent(percent: float) -> str:
+    """Format an error rate like the `percent` template filter: 33.3%, 25%."""
+    return f"{percent:.1f}".removesuffix(".0") + "%"
 
 
 def describe_breaches(environment: Environment, now: datetime | None = None) -> str:

@@ -176,8 +176,8 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
         return _get_resolved_step(incident, person, current_health)
     if incident.state == IncidentState.MONITORING and not current_health.breaches:
         health_text = (
-            f"{current_health.text}."
-            if current_health.text
+            f"{current_health.summary}."
+            if current_health.summary
             else "No health data is available. Verify the service manually."
         )
         return _restrict_to_permitted(
@@ -201,7 +201,7 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
             action="Select a known-good release",
         )
     still_failing = incident.state == IncidentState.MONITORING
-    breach_text = f"{current_health.text}. " if current_health.breaches else ""
+    breach_text = f"{current_health.summary}. " if current_health.breaches else ""
     return _restrict_to_permitted(
         person,
         PROPOSE,
@@ -221,11 +221,15 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
 def _get_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
     """Report the service's current health, because resolving an incident does not repair anything."""
     if not current_health.breaches:
-        text = f"{current_health.text}." if current_health.text else "No health data is available."
+        text = f"{current_health.summary}." if current_health.summary else "No health data is available."
         return NextStep("Resolved", text, "resolved")
     declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
     step = NextStep(
-        "Resolved, but currently failing", f"{current_health.text}.", "open", url=declare_url, action="Declare incident"
+        "Resolved, but currently failing",
+        f"{current_health.summary}.",
+        "open",
+        url=declare_url,
+        action="Declare incident",
     )
     return _restrict_to_permitted(person, DECLARE, incident, step)
 

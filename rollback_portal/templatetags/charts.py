@@ -32,11 +32,13 @@ def error_chart(
     upper: float | None = None,
     id: str = "error-chart",
     across: float = DEFAULT_WIDTH_PX,
+    is_current: bool = True,
 ) -> SafeString:
     """Draw values over time with a limit and events. `points` are `(timestamp, value or None)`, oldest first.
 
     `across` is the approximate width in pixels, used to keep labels from overlapping or being clipped. An event is
-    `{at, label, rest, short, kind, dotted}`; only `at` and `label` are required.
+    `{at, label, rest, short, kind, dotted}`; only `at` and `label` are required. The last point is labelled with its
+    value only if it `is_current`.
     """
     if not points:
         return mark_safe('<p class="note chart-none">No data yet.</p>')  # nosec B308 B703 # constant markup
@@ -58,7 +60,7 @@ def error_chart(
         _render_event_markers(
             [event for event in sorted_events if frame.start <= event["at"] <= frame.end], frame, across
         )
-        + _render_latest_value(points, frame, unit),
+        + (_render_latest_value(points, frame, unit) if is_current else SafeString("")),
         _render_table(points, sorted_events, unit, title),
     )
 
@@ -249,7 +251,7 @@ def _build_description(
 ) -> str:
     """Return the chart's text alternative for screen readers."""
     value = points[-1][1]
-    facts = [f"currently {_with_unit(f'{value:.1f}', unit)}" if value is not None else "no current data"]
+    facts = [f"last value {_with_unit(f'{value:.1f}', unit)}" if value is not None else "no current data"]
     if limit is not None:
         facts.append(f"threshold {_with_unit(f'{limit:g}', unit)}")
     facts += [f"{event['label']} at {timezone.localtime(event['at']):%H:%M}" for event in events]

@@ -142,7 +142,16 @@ def test_error_series_has_gap_without_measurements(environment):
     create_rounds(environment, 1, 1, 1, ago=600)
     create_rounds(environment, 2, 2)
     values = [value for _, value in readings.get_error_rate_series(environment, timezone.now() - timedelta(minutes=15))]
-    assert values == [10.0, 10.0, 10.0, None, 20.0, 20.0]
+    assert values == [10.0, 10.0, None, 20.0]  # the first window after a gap has too few requests
+
+
+def test_steady_error_rate_of_single_requests_is_drawn_as_steady(environment):
+    create_rounds(environment, *[1, 0, 0, 1, 0, 0, 0, 1, 0, 0] * 9, requests=1)
+    points = readings.get_error_rate_series(environment, timezone.now() - timedelta(hours=1))
+    assert len(points) > 60
+    assert all(25 <= percent <= 36 for _, percent in points)
+    metrics = readings.get_chart_metrics(environment)
+    assert (metrics.error_percent, metrics.sample_description) == (30, "9 of 30 requests in 5 min")
 
 
 def test_metrics_compare_now_with_hour_before_release(environment):
@@ -167,7 +176,7 @@ def test_chart_marks_release_and_declaration(environment):
     chart = build_chart(incident, release)
     assert [mark["label"] for mark in chart.marks] == ["v2.31.0", "Declared"]
     assert chart.is_failing
-    assert len(chart.points) == 5
+    assert chart.points[-1] == (chart.readings.at, chart.readings.error_percent)
 
 
 def test_rising_and_falling_errors_are_recorded_once_each(environment, restore_good_release):
@@ -193,10 +202,10 @@ def probe_due_now(environment):
 @pytest.mark.parametrize(
     ("failures", "requests", "ago", "state", "text"),
     [
-        ([0, 0], 20, 0, "in_order", "0% error rate (threshold 1%)"),
-        ([0, 5], 20, 0, "broken", "25% error rate (threshold 1%)"),
-        ([5, 0], 20, 0, "in_order", "0% error rate (threshold 1%)"),
-        ([0, 0, 1, 0, 0, 0, 0], 1, 0, "broken", "1 of 6 requests failed (threshold 1%)"),
+        ([0, 0], 20, 0, "in_order", "0% error rate (0 of 40 requests in 1 min, threshold 1%)"),
+        ([0, 5], 20, 0, "broken", "12.5% error rate (5 of 40 requests in 1 min, threshold 1%)"),
+        ([5, *[0] * 6], 20, 0, "in_order", "0% error rate (0 of 120 requests in 1 min, threshold 1%)"),
+        ([0, 0, 1, 0, 0, 0, 0], 1, 0, "broken", "14.3% error rate (1 of 7 requests in 2 min, threshold 1%)"),
         ([0, 0], 20, 300, "unmeasured", ""),
         ([], 20, 0, "unmeasured", ""),
     ],

@@ -6,10 +6,12 @@ from datetime import timedelta
 from typing import Any
 
 import factory
+from django.db.models import F
 from django.utils import timezone
 from factory.django import DjangoModelFactory
 
 from apps.accounts.models import Organisation
+from apps.checks.error_rate import MAX_WINDOW
 from apps.checks.models import ProbeRound
 from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment, Environment
@@ -55,7 +57,8 @@ class IncidentFactory(DjangoModelFactory):
 
 
 def record_probe_round(environment: Environment, failures: int, requests: int = 20) -> None:
-    """Record an external probe round at the current time."""
+    """Record an external probe round at the current time, and move earlier ones out of the rolling window."""
+    ProbeRound.objects.filter(environment=environment).update(at=F("at") - MAX_WINDOW)
     ProbeRound.objects.create(
         organisation_id=environment.organisation_id,
         environment=environment,

@@ -18,7 +18,8 @@ from apps.incidents.page.situation import build_situation
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
 
-LIMIT_EXCEEDED_MESSAGE = "25% error rate (threshold 1%)"  # 5 failures in a probe of 20 requests
+LIMIT_EXCEEDED_MESSAGE = "25% error rate (5 of 20 requests in 1 min, threshold 1%)"
+ABOVE_THRESHOLD = "The error rate is above the threshold"
 
 
 def get_next_step_text(incident: Incident, person: Any) -> str:
@@ -81,19 +82,16 @@ def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) 
     incident = create_recovered_incident(environment)
     assert "No health data is available" in get_next_step_text(incident, ian)
     record_probe_round(environment, 5)
-    assert f"{LIMIT_EXCEEDED_MESSAGE}. v2.30.4 is known good." in get_next_step_text(incident, ian)
+    assert f"{ABOVE_THRESHOLD}. v2.30.4 is known good." in get_next_step_text(incident, ian)
     assert "Propose rollback to v2.30.4" in get_next_step_text(incident, ian)
     record_probe_round(environment, 0)
-    assert "0% error rate (threshold 1%). Resolve the incident once" in get_next_step_text(incident, ian)
+    assert "within the threshold. Resolve the incident once" in get_next_step_text(incident, ian)
 
 
 def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
     incident = lifecycle.resolve(create_recovered_incident(environment), by=ian)
     record_probe_round(environment, 5)
-    assert (
-        get_next_step_text(incident, ian)
-        == f"Resolved, but currently failing. {LIMIT_EXCEEDED_MESSAGE}. Declare incident"
-    )
+    assert get_next_step_text(incident, ian) == f"Resolved, but currently failing. {ABOVE_THRESHOLD}. Declare incident"
 
 
 def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:

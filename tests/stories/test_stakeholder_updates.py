@@ -32,9 +32,10 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     marker_check = mark_document(stakeholder)
     fetched_urls: list[str] = []
     stakeholder.on("response", lambda response: fetched_urls.append(response.url))
-    commander.get_by_label("Note", exact=True).fill(CANARY)
+    commander.get_by_label("Message").fill(CANARY)
     commander.get_by_role("button", name="Add note").click()
-    commander.get_by_label("Status update", exact=True).fill(UPDATE)
+    commander.get_by_role("link", name="Post update").first.click()
+    commander.get_by_label("Message").fill(UPDATE)
     commander.get_by_role("button", name="Post update").click()
     expect(stakeholder.get_by_text(UPDATE)).to_be_visible()
 

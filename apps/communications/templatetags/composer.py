@@ -17,4 +17,10 @@ def composer(context: template.RequestContext, incident: Incident) -> dict[str, 
     """Render an empty composer. `?audience=` preselects the audience."""
     request, person = context.request, context["person"]
     form = ComposerForm(incident=incident, person=person, audience=request.GET.get("audience", ""))
-    return {"form": form, "incident": incident, "person": person, "request": request, "organisation": context["organisation"]}
+    return {
+        "form": form,
+        "incident": incident,
+        "person": person,
+        "request": request,
+        "organisation": context["organisation"],
+    }

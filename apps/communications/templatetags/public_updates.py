@@ -7,7 +7,6 @@ from django import template
 from apps.communications.permissions import may_post_update
 from apps.communications.updates import unannounced_incidents
 from apps.incidents.models import Incident
-from apps.incidents.states import IncidentState
 
 register = template.Library()
 register.simple_tag(unannounced_incidents.needs_public_decision)

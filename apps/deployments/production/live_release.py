@@ -94,18 +94,24 @@ def format_not_live_reason(environment: Environment) -> str:
     return f" (not live: {environment.live} is newer)"
 
 
-def set_live(environment: Environment, deployment: Deployment, *, since: datetime, source: str) -> None:
+def set_live(
+    environment: Environment, deployment: Deployment, *, since: datetime, source: str, was_already_live: bool = False
+) -> None:
     """Set the live release and its source. The caller must lock the environment and write the audit event.
 
-    Clears the deployment's rolled-back mark, since putting it live again overrides that decision.
+    Clears the deployment's rolled-back mark, since putting it live again overrides that decision. If the release
+    `was_already_live` when it was observed at `since`, its deployment time is the best estimate of when it went live.
     """
+    deployment.already_live_at = since if was_already_live else None
+    if was_already_live:
+        since = min(since, deployment.deployed_at)
     environment.live, environment.live_since = deployment, since
     environment.live_source, environment.live_seen_at = source, timezone.now()
     environment.desired, environment.stuck_reason = None, ""  # the host reports it again if it still applies
     environment.save(update_fields=["live", "live_since", "live_source", "live_seen_at", "desired", "stuck_reason"])
     deployment.served_at, deployment.rolled_back_by = deployment.served_at or since, ""
     deployment.went_live_at = since
-    deployment.save(update_fields=["served_at", "went_live_at", "rolled_back_by"])
+    deployment.save(update_fields=["served_at", "went_live_at", "already_live_at", "rolled_back_by"])
 
 
 def mark_rolled_back(previous: Deployment, target: Deployment, *, by: str) -> None:

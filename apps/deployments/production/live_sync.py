@@ -360,7 +360,8 @@ def _apply_live_release(
         _apply_external_change(
             environment, deployment, actor_label, went_back=rolled_back or deployment.served_at is not None
         )
-    set_live(environment, deployment, since=observed_at, source=by)
+    is_first_report = previous is None or (by == SOURCE_HOST and environment.live_source == SOURCE_PUBLIC_URL)
+    set_live(environment, deployment, since=observed_at, source=by, was_already_live=is_first_report)
     details = {"witness": source_name, "previous": previous or "unknown", **get_event_details(deployment)}
     if builder:
         details["rollback"] = builder.reference

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
 
-from django.db.models import Case, When
-from django.db.models.functions import Coalesce
+from django.db.models import Case, F, Value, When
+from django.db.models.functions import Coalesce, Least
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import SOURCE_HOST
@@ -15,19 +14,44 @@ from apps.deployments.production.live_release import SOURCE_HOST
 MAX_SUSPECTS = 5
 MAX_SUSPECT_AGE = timedelta(days=7)
 START_TIME_TOLERANCE = timedelta(minutes=15)  # an estimated start may precede the release that caused it
+LIVE, DEPLOYED, FIRST_SEEN = "live", "deployed", "first seen"
+
+
+@dataclass(frozen=True)
+class GoLive:
+    """When a release went live. `label` says what `at` is: "live", "deployed" (an estimate) or "first seen"."""
+
+    at: datetime
+    label: str
+
+    @property
+    def is_known(self) -> bool:
+        """False if all that is known is that the release was already live at `at`."""
+        return self.label != FIRST_SEEN
 
 
 @dataclass(frozen=True)
 class Suspect:
-    """A suspected release and the reason, based on when it last went live.
-
-    `seconds_before` is negative if it went live after the issue began.
-    """
+    """A suspected release and the reason, based on when it last went live."""
 
     deployment: Deployment
-    seconds_before: float
+    go_live: GoLive
     reason: str
-    is_stuck: bool = False
+
+
+def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
+    """Return when the release went live, as it bears on an issue that began at `started_at`.
+
+    Pages take every time that they show for a suspect from here, so that the times agree.
+    """
+    if deployment.already_live_at:
+        label = DEPLOYED if deployment.deployed_at < deployment.already_live_at else FIRST_SEEN
+        return GoLive(min(deployment.deployed_at, deployment.already_live_at), label)
+    if deployment.went_live_at and deployment.went_live_at <= started_at + START_TIME_TOLERANCE:
+        return GoLive(deployment.went_live_at, LIVE)
+    if deployment.served_at:  # if it went live again later, use its first time
+        return GoLive(deployment.served_at, LIVE)
+    return GoLive(deployment.deployed_at, DEPLOYED)
 
 
 def list_suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
@@ -39,7 +63,9 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     cutoff = started_at + START_TIME_TOLERANCE
     first_live_at = Coalesce("served_at", "deployed_at")  # if it went live again later, use its first time
     when_live_by_cutoff = When(went_live_at__lte=cutoff, then="went_live_at")
-    deployments = environment.deployments.annotate(live_at=Case(when_live_by_cutoff, default=first_live_at))
+    when_unknown = When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at)))
+    live_at = Case(when_unknown, when_live_by_cutoff, default=first_live_at)
+    deployments = environment.deployments.annotate(live_at=live_at)
     if environment.live_source == SOURCE_HOST:
         deployments = deployments.exclude(served_at=None)  # a build that never served broke nothing
     newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[: MAX_SUSPECTS * 2])
@@ -52,7 +78,7 @@ def list_suspects(environment: Environment, started_at: datetime) -> list[Suspec
     ]
     if stuck:
         reason = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
-        ranked.insert(0, Suspect(stuck, (started_at - stuck.deployed_at).total_seconds(), reason, is_stuck=True))
+        ranked.insert(0, Suspect(stuck, GoLive(stuck.deployed_at, DEPLOYED), reason))
     return ranked[:MAX_SUSPECTS]
 
 
@@ -89,15 +115,18 @@ def describe_changes(deployment: Deployment) -> str:
     return f"{', '.join(phrases[:-1])} and {phrases[-1]}"
 
 
-def _build_suspect(deployment: Any, started_at: datetime) -> Suspect:
-    seconds = (started_at - deployment.live_at).total_seconds()
-    changes = describe_changes(deployment)
-    changes_note = f" The release included {changes}." if changes else ""
-    if seconds >= 0:
-        reason = f"The issue started {format_span(seconds)} after {deployment.version} went live.{changes_note}"
+def _build_suspect(deployment: Deployment, started_at: datetime) -> Suspect:
+    go_live, version = get_go_live(deployment, started_at), deployment.version
+    seconds = (started_at - go_live.at).total_seconds()
+    event = "went live" if go_live.label == LIVE else "was deployed"
+    if not go_live.is_known:
+        reason = f"{version} was already live when monitoring began, so it is unknown when it went live."
+    elif seconds >= 0:
+        reason = f"The issue started {format_span(seconds)} after {version} {event}."
     else:
         reason = (
-            f"{deployment.version} went live {format_span(seconds)} after the issue started, so it can only "
-            f"be the cause if the start time is inaccurate.{changes_note}"
+            f"{version} {event} {format_span(seconds)} after the issue started, so it can only be the cause if the "
+            "start time is inaccurate."
         )
-    return Suspect(deployment, seconds, reason)
+    changes = describe_changes(deployment)
+    return Suspect(deployment, go_live, f"{reason} The release included {changes}." if changes else reason)

@@ -6,13 +6,14 @@ The app that takes the measurements registers itself here, and so does each even
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
@@ -36,6 +37,7 @@ class Readings:
     at: datetime | None = None
     stale: bool = True
     detail: str = ""
+    sample_description: str = ""  # the sample size and window of `error_percent`
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,11 @@ class ChartData:
         """True if the current error rate exceeds the threshold."""
         return exceeds_threshold(self.readings, self.limit)
 
+    @property
+    def ends_with_reading(self) -> bool:
+        """True if the last point is the current reading. A resolved incident's chart ends earlier."""
+        return bool(self.points) and self.points[-1][0] == self.readings.at
+
 
 _chart_sources: list[ChartSource] = []
 MARKER_STYLES: dict[str, MarkerStyle] = {events.DECLARED.name: MarkerStyle("Declared", external_label="Detected")}
@@ -98,16 +105,26 @@ def build_chart(
 
     For `external` readers, the release is not named and markers use their external labels.
     """
-    now = min(now or timezone.now(), incident.resolved_at or timezone.now())
-    live_at = suspect.deployed_at if suspect else None
-    since = max(min(filter(None, (live_at, incident.started_at))) - LEAD_IN, now - MAX_CHART_SPAN)
+    now = min(now or timezone.now(), timezone.now())
+    until = min(now, incident.resolved_at or now)
+    go_live = get_go_live(suspect, incident.started_at) if suspect else None
+    live_at = go_live.at if go_live and go_live.is_known else None
+    since = max(min(filter(None, (live_at, incident.started_at))) - LEAD_IN, until - MAX_CHART_SPAN)
     environment = incident.environment
     threshold = environment.error_limit_percent
     if not _chart_sources:
-        return ChartData([], [], threshold, now)
-    points = _chart_sources[0].series(environment, since, now)
-    markers = _build_markers(incident, suspect, since, external)
-    return ChartData(points, markers, threshold, now, _chart_sources[0].readings(environment, live_at, now))
+        return ChartData([], [], threshold, until)
+    points = _chart_sources[0].series(environment, since, until)
+    readings = _chart_sources[0].readings(environment, live_at, now)
+    if live_at is None:
+        readings = replace(readings, baseline_error_percent=None)  # there is no "before the release"
+    if points and readings.at and points[-1][0] == readings.at:
+        points[-1] = (readings.at, readings.error_percent)  # downsampling must not change the current value
+    markers = _build_markers(incident, external)
+    if suspect and go_live and live_at and live_at >= since:
+        labels = {"label": "Deployed"} if external else {"label": suspect.version, "rest": go_live.label}
+        markers.insert(0, {"at": live_at, "kind": "deployed", **labels})
+    return ChartData(points, markers, threshold, until, readings)
 
 
 def get_current_readings(incident: Incident, now: datetime | None = None) -> Readings:
@@ -122,10 +139,8 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
     return readings.error_percent is not None and not readings.stale and readings.error_percent > threshold
 
 
-def _build_markers(
-    incident: Incident, suspect: Deployment | None, since: datetime, external: bool
-) -> list[dict[str, Any]]:
-    """Return chart markers for the suspect release and the latest marked events, oldest first."""
+def _build_markers(incident: Incident, external: bool) -> list[dict[str, Any]]:
+    """Return chart markers for the latest marked events, oldest first."""
     styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label or not external}
     latest_events = (
         Event.objects.for_incident(incident.pk).filter(kind__in=styles).order_by("-occurred_at")[:MAX_MARKERS]
@@ -138,8 +153,4 @@ def _build_markers(
         else:
             labels = {"label": style.label, "short": style.short_label or style.label}
         markers.append({"at": event.occurred_at, "dotted": style.dotted, "kind": event.kind, **labels})
-    if suspect and suspect.deployed_at >= since:
-        state = "deployed" if suspect.pk == incident.environment.desired_id else "live"
-        release_label = {"label": "Deployed"} if external else {"label": suspect.version, "rest": state}
-        markers.insert(0, {"at": suspect.deployed_at, "kind": "deployed", **release_label})
     return markers

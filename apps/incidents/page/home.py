@@ -78,6 +78,11 @@ class Overview:
         return [(row, self.health[row.environment.pk]) for row in self.production]
 
     @property
+    def charted_environment_ids(self) -> set[UUID]:
+        """The environments whose error rate is already shown on an incident's card."""
+        return {situation.incident.environment_id for situation in self.situations}
+
+    @property
     def unhealthy(self) -> list[tuple[Environment, Health]]:
         """The environments that currently breach a threshold, with or without an incident."""
         return [

@@ -14,9 +14,10 @@ from apps.deployments.models import Deployment, ReleaseWindow
 from apps.deployments.releases.windows import find_window
 from apps.deployments.targets import candidates
 from apps.deployments.targets.candidates import Suspect, Target
+from apps.deployments.targets.suspects import get_go_live
 from apps.incidents import events
 from apps.incidents.affected import AffectedNames, get_affected_names
-from apps.incidents.health import get_health
+from apps.incidents.health import format_percent, get_health
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep, RecoveryForecast, Reminder, get_forecast, get_next_step, list_reminders
 from apps.incidents.page.chart import ChartData, build_chart
@@ -82,8 +83,9 @@ class Situation:
 
     @property
     def error_rate_text(self) -> str:
-        """The error rate in plain language, such as "About 1 in 3 requests is failing". Empty below the threshold."""
-        return format_error_rate(self.chart.readings.error_percent) if self.chart.is_failing else ""
+        """The chart's current error rate as a sentence. Empty below the threshold."""
+        percent = self.chart.readings.error_percent
+        return f"{format_percent(percent)} of requests are failing" if percent and self.chart.is_failing else ""
 
 
 def get_recovery_deadline(incident: Incident) -> datetime:
@@ -129,7 +131,9 @@ def rank_suspects(incident: Incident) -> list[Suspect]:
         return by_timing
     named_suspect = next((suspect for suspect in by_timing if suspect.deployment.pk == incident.suspect_id), None)
     top_suspect = named_suspect or Suspect(
-        incident.suspect, 0.0, f"{incident.suspect.version} was manually marked as the cause."
+        incident.suspect,
+        get_go_live(incident.suspect, incident.started_at),
+        f"{incident.suspect.version} was manually marked as the cause.",
     )
     return [top_suspect, *(suspect for suspect in by_timing if suspect is not named_suspect)]
 

@@ -12,7 +12,6 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.form_posts import add_form_error
 from apps.accounts.local_times import show_dst_notes
-from apps.accounts.permissions import get_permissions
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import ListPage, paginate_history, update_query_string
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
@@ -32,7 +31,6 @@ from apps.incidents.views.forms import (
     CommanderForm,
     DeclareForm,
     IncidentFilterForm,
-    NoteForm,
     ReopenForm,
     ResolveForm,
     SeverityForm,

@@ -21,7 +21,6 @@ from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.forms import EditNoteForm, NoteForm
 from apps.incidents.views.lookup import get_internal_incident
-from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 
 

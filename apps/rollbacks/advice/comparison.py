@@ -136,9 +136,7 @@ def _describe_no_action(snapshot: ChartData) -> Alternative:
 
 
 def _format_ongoing_impact(snapshot: ChartData) -> str:
-    if not snapshot.is_failing or snapshot.readings.error_percent is None:
-        return "Current impact continues"
-    return f"About {snapshot.readings.error_percent:.0f}% of requests continue to fail"
+    return "Requests continue to fail at the current rate" if snapshot.is_failing else "Current impact continues"
 
 
 def _format_losses(plan: PlanDocument) -> str:

@@ -1,0 +1,57 @@
+"""The rolling window behind every displayed error rate: the chart's points, its readings and the health text."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+MIN_WINDOW = timedelta(minutes=1)
+MAX_WINDOW = timedelta(minutes=5)
+MIN_SAMPLE_SIZE = 30  # the window grows towards MAX_WINDOW until it holds this many requests
+MAX_ROUNDS_PER_WINDOW = 30  # MIN_WINDOW at the shortest probe interval, or MIN_SAMPLE_SIZE single requests
+
+
+class ErrorSample(NamedTuple):
+    """Request and failure counts. `measured_at` is the time of the latest round, and `span` reaches to the earliest."""
+
+    request_count: int
+    failure_count: int
+    measured_at: datetime
+    span: timedelta = timedelta(0)
+
+    @property
+    def percent(self) -> float:
+        """The error rate, 0 to 100."""
+        return 100.0 * self.failure_count / self.request_count
+
+    @property
+    def description(self) -> str:
+        """The sample size and window, such as "24 of 72 requests in 1 min"."""
+        minutes = math.floor(self.span / timedelta(minutes=1)) + 1
+        noun = "request" if self.request_count == 1 else "requests"
+        return f"{self.failure_count} of {self.request_count} {noun} in {minutes} min"
+
+
+def sum_window(rounds: Iterable[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
+    """Sum the window that ends with the first of `rounds`, which are newest first. None if it has no requests.
+
+    A window that ends after `live_since` excludes the rounds of earlier releases.
+    """
+    total: ErrorSample | None = None
+    for sample in rounds:
+        if total is None:
+            total = sample
+            continue
+        age = total.measured_at - sample.measured_at
+        if age >= (MIN_WINDOW if total.request_count >= MIN_SAMPLE_SIZE else MAX_WINDOW):
+            break
+        if live_since and sample.measured_at < live_since <= total.measured_at:
+            break
+        request_count, failure_count = (
+            total.request_count + sample.request_count,
+            total.failure_count + sample.failure_count,
+        )
+        total = ErrorSample(request_count, failure_count, total.measured_at, age)
+    return total if total and total.request_count else None
