@@ -255,9 +255,8 @@ class Deployment(OrganisationRow):
     )  # RB-7 because of INC-12
     served_at = models.DateTimeField(null=True)  # first time live here; null if never observed live
     went_live_at = models.DateTimeField(null=True)  # latest time that it went live
-    already_live_at = models.DateTimeField(
-        null=True
-    )  # set if first observed already live; `went_live_at` is an estimate
+    # Set if the release was already live when it was first observed. `went_live_at` is then an estimate.
+    already_live_at = models.DateTimeField(null=True)
     discovered = models.BooleanField(
         default=False, db_default=False, db_column="found"
     )  # discovered by polling; not yet registered

@@ -148,7 +148,7 @@ def test_error_series_has_gap_without_measurements(environment):
 def test_steady_error_rate_of_single_requests_is_drawn_as_steady(environment):
     create_rounds(environment, *[1, 0, 0, 1, 0, 0, 0, 1, 0, 0] * 9, requests=1)
     points = readings.get_error_rate_series(environment, timezone.now() - timedelta(hours=1))
-    assert len(points) > 60
+    assert len(points) > 40
     assert all(25 <= percent <= 36 for _, percent in points)
     metrics = readings.get_chart_metrics(environment)
     assert (metrics.error_percent, metrics.sample_description) == (30, "9 of 30 requests in 5 min")

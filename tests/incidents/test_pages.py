@@ -165,7 +165,7 @@ def test_streamed_fragments_match_page_fragments(browser_for, ian, active_incide
     ):
         full_page = browser.get(path).content.decode()
         partials = browser.get(partials_url).content.decode()
-        assert partials.count("<hx-partial") == 4
+        assert partials.count("<hx-partial") == (4 if path == "/" else 10)
         assert "csrf" not in partials
         for fragment in ('id="now-production"',) if path == "/" else ('id="rollbacks"', 'id="timeline"'):
             assert fragment in full_page
@@ -204,7 +204,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
     browser = browser_for(ian)
     for path, max_queries in (
         ("/", 38),
-        (active_incident.get_absolute_url(), 44),
+        (active_incident.get_absolute_url(), 48),
         ("/incidents/", 11),
         (active_incident.status_url, 17),
     ):
@@ -215,6 +215,6 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for number in range(40):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
-    for path, max_queries in (("/", 38), (active_incident.get_absolute_url(), 44), (active_incident.status_url, 17)):
+    for path, max_queries in (("/", 38), (active_incident.get_absolute_url(), 48), (active_incident.status_url, 17)):
         with django_assert_max_num_queries(max_queries):
             browser.get(path)

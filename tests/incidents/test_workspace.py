@@ -33,6 +33,13 @@ def compose(browser_for, ian, incident):
     return lambda headers=None, **fields: browser.post(url, fields, headers=headers)
 
 
+def observe_version(environment, version, observed_at):
+    """Report the version from the public URL twice, which makes it the live release."""
+    for report_at in (observed_at - timedelta(minutes=1), observed_at):
+        apply_url_report(environment, version, report_at)
+        environment.refresh_from_db()
+
+
 def test_audience_selects_between_note_and_update(compose, incident):
     log_file = SimpleUploadedFile("app.log", b"500")
     assert compose(audience="note", text="Suspect the cache", files=log_file).url == incident.get_absolute_url()
@@ -103,7 +110,7 @@ def test_pages_show_one_error_rate_with_its_sample(browser_for, ian, environment
 def test_first_observed_release_is_dated_by_its_deployment(environment, incident):
     deployed_at = incident.started_at - timedelta(minutes=23)
     get_or_create_release(environment, "v2", None, deployed_at)
-    apply_url_report(environment, "v2", incident.started_at - timedelta(minutes=3))
+    observe_version(environment, "v2", incident.started_at - timedelta(minutes=3))
     situation = build_situation(Incident.objects.with_related().get(pk=incident.pk))
     assert (situation.suspect.go_live.at, situation.suspect.go_live.label) == (deployed_at, "deployed")
     assert "23m after" in situation.suspect.reason
@@ -112,7 +119,7 @@ def test_first_observed_release_is_dated_by_its_deployment(environment, incident
 
 @pytest.mark.parametrize("minutes_after_start", [-3, 2, 60])
 def test_release_with_unknown_go_live_time_is_not_blamed_by_timing(environment, incident, minutes_after_start):
-    apply_url_report(environment, "v2", incident.started_at + timedelta(minutes=minutes_after_start))
+    observe_version(environment, "v2", incident.started_at + timedelta(minutes=minutes_after_start))
     situation = build_situation(Incident.objects.with_related().get(pk=incident.pk))
     assert not situation.suspect.go_live.is_known
     assert "deployed" not in [mark["kind"] for mark in situation.chart.marks]

@@ -171,7 +171,7 @@ def test_chart_has_text_summary_and_table() -> None:
         title="Share links",
     )
     assert "<title" in html
-    assert "currently 34.2%; threshold 1%; v2.31.0 at 14:14; times are in AEST." in html
+    assert "last value 34.2%; threshold 1%; v2.31.0 at 14:14; times are in AEST." in html
     assert "View as table" in html
     assert ' style="' not in html
 

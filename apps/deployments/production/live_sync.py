@@ -22,6 +22,7 @@ from apps.deployments.production.host import HostReport, get_hosting_connection
 from apps.deployments.production.live_release import (
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
+    SOURCE_REGISTRATION,
     format_run_label,
     get_active_pin,
     get_event_details,
@@ -360,7 +361,9 @@ def _apply_live_release(
         _apply_external_change(
             environment, deployment, actor_label, went_back=rolled_back or deployment.served_at is not None
         )
-    is_first_report = previous is None or (by == SOURCE_HOST and environment.live_source == SOURCE_PUBLIC_URL)
+    is_first_report = previous is None or (
+        by == SOURCE_HOST and environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
+    )
     set_live(environment, deployment, since=observed_at, source=by, was_already_live=is_first_report)
     details = {"witness": source_name, "previous": previous or "unknown", **get_event_details(deployment)}
     if builder:
