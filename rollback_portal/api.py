@@ -22,6 +22,7 @@ from apps.accounts.on_call.working_days_api import router as holidays
 from apps.accounts.people.api import router as accounts
 from apps.accounts.requests import Request
 from apps.accounts.roles.api import router as roles
+from apps.accounts.search.api import router as search
 from apps.approvals.api.acknowledgements import router as acknowledgements
 from apps.approvals.api.approval_requests import router as approvals
 from apps.approvals.api.break_glass import router as break_glass
@@ -152,6 +153,7 @@ for router in (
     postmortems,
     drills,
     timeline,
+    search,
 ):
     api.add_router("", router)
 

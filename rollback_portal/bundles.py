@@ -14,7 +14,7 @@ from django.conf import settings
 
 STYLESHEETS = (
     *("layers", "tokens", "base", "shell", "card", "button", "form", "state", "approval", "steps", "chart"),
-    *("timeline", "table", "difference", "dialog", "rollback", "document", "editor", "workspace"),
+    *("timeline", "table", "difference", "dialog", "search", "rollback", "document", "editor", "workspace"),
 )
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (
@@ -23,7 +23,7 @@ SCRIPTS = (
     *("copy-button", "theme-switch", "dialogs", "menus", "unsaved-guard", "shortcuts", "request-errors"),
     *("fold-on-phone", "passkeys", "step-order", "print-button", "sent-once", "keep-typing", "code-margin", "pick-one"),
     "search-address",
-    *("tabs", "composer"),
+    *("tabs", "composer", "command-palette"),
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
 ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ setTimeout(() => {{ throw error; }}); }}\n"

@@ -10,7 +10,9 @@ from django.utils import timezone
 from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
+from apps.accounts.pickers.picker import MAX_QUERY_LENGTH
 from apps.accounts.requests import Request
+from apps.accounts.search.query import QUERY_TOO_LONG_MESSAGE
 from apps.approvals.requests import acknowledgements, lifecycle
 from rollback_portal.distribution import VERSION
 from rollback_portal.menu import build_menu, build_section_tabs
@@ -45,6 +47,7 @@ def page_shell(request: Request) -> dict[str, Any]:
         "mobile_nav": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
         "section_tabs": build_section_tabs(person, request.path),
         "pending_items": pending_items,
+        "search_limit": {"length": MAX_QUERY_LENGTH, "message": QUERY_TOO_LONG_MESSAGE},
     }
 
 

@@ -4,17 +4,25 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, may_in_any_scope
 
 
 class MenuItem(NamedTuple):
-    """A menu entry and the permission required to open it."""
+    """A menu entry and the permission required to open it. `other_prefixes` are its subpages outside `url`."""
 
     title: str
     url: str
     permission: str = SEE_INTERNAL
+    other_prefixes: tuple[str, ...] = ()
+
+    @property
+    def heading(self) -> str:
+        """The page's name in its heading, in breadcrumbs and in search: “Incidents” for the tab “All incidents”."""
+        name = self.title.removeprefix("All ")
+        return name[0].upper() + name[1:]
 
 
 SECTIONS: dict[str, tuple[MenuItem, ...]] = {
@@ -22,7 +30,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
     "Incidents": (
         MenuItem("All incidents", "/incidents/"),
         MenuItem("On call", "/people/on-call/"),
-        MenuItem("Alert rules", "/automatic-rollbacks/#alert-rules"),
+        MenuItem("Alert rules", "/alert-rules/", other_prefixes=("/automatic-rollbacks/alert-rules/",)),
         MenuItem("Post-mortems", "/postmortems/"),
         MenuItem("Metrics", "/incident-metrics/"),
     ),
@@ -37,7 +45,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Automatic rollbacks", "/automatic-rollbacks/"),
         MenuItem("Freezes", "/freezes/"),
     ),
-    "Services": (MenuItem("Services", "/services/"),),
+    "Services": (MenuItem("Services", "/services/", other_prefixes=("/deployments/",)),),
     "Playbooks": (
         MenuItem("All playbooks", "/playbooks/"),
         MenuItem("Decision matrix", "/matrix/"),
@@ -47,7 +55,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Users and roles", "/people/"),
         MenuItem("Getting started", "/start/", ADMINISTER),
         MenuItem("Connections", "/connections/"),
-        MenuItem("Status page", "/status-page/", ADMINISTER),
+        MenuItem("Status page", "/status-page/", ADMINISTER, other_prefixes=("/subscribers/", "/maintenance/")),
         MenuItem("Notifications", "/notification-rules/", ADMINISTER),
         MenuItem("Severities and clients", "/incidents/settings/"),
         MenuItem("API tokens", "/people/tokens/", ADMINISTER),
@@ -60,7 +68,7 @@ def build_menu(person: Person, path: str) -> list[dict[str, Any]]:
     """Return the sections a person may open; status-only users get one. `key` is the shortcut after "g"."""
     if not may_in_any_scope(person, SEE_INTERNAL):
         return [{"title": "Status", "url": "/", "current": path == "/"}]
-    current_section = _find_section(path)
+    current_section = find_section(path)
     menu: list[dict[str, Any]] = []
     for title, pages in SECTIONS.items():
         used_keys = {section["key"] for section in menu}
@@ -71,23 +79,28 @@ def build_menu(person: Person, path: str) -> list[dict[str, Any]]:
 
 def build_section_tabs(person: Person, path: str) -> list[dict[str, Any]]:
     """Return the tabs of the section if `path` is one of its pages. Detail pages have no tabs."""
-    pages = SECTIONS.get(_find_section(path), ())
-    if len(pages) < 2 or path not in {page.url for page in pages} or not may_in_any_scope(person, SEE_INTERNAL):
+    pages = SECTIONS.get(find_section(path), ())
+    if len(pages) < 2 or path not in {page.url for page in pages}:
         return []
-    permissions = get_permissions(person)
     return [
-        {"title": page.title, "url": page.url, "current": page.url == path}
-        for page in pages
-        if page.permission == SEE_INTERNAL or page.permission in permissions
+        {"title": page.title, "url": page.url, "current": page.url == path} for page in pages if may_open(person, page)
     ]
 
 
-def _find_section(path: str) -> str:
-    """Return the title of the section whose page URL is the longest prefix of `path`."""
+def may_open(viewer: Principal, page: MenuItem) -> bool:
+    """Return whether the page is in the viewer's menu."""
+    if not may_in_any_scope(viewer, SEE_INTERNAL):
+        return False
+    return page.permission == SEE_INTERNAL or page.permission in get_permissions(viewer)
+
+
+def find_section(path: str) -> str:
+    """Return the title of the section that has the longest prefix of `path`, or an empty string."""
     matches = [
-        (len(page.url), title)
+        (len(prefix), title)
         for title, pages in SECTIONS.items()
         for page in pages
-        if path == page.url or (page.url != "/" and path.startswith(page.url))
+        for prefix in (page.url, *page.other_prefixes)
+        if path == prefix or (prefix != "/" and path.startswith(prefix))
     ]
     return max(matches, default=(0, ""))[1]

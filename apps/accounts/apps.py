@@ -15,10 +15,12 @@ class AccountsConfig(AppConfig):
         from apps.accounts.dual_control import register_change_handler
         from apps.accounts.people import duplicate_accounts, invitations
         from apps.accounts.people.people_picker import active_or_invited_picker, active_people_picker
+        from apps.accounts.people.search import search_people
         from apps.accounts.permission_codes import SEE_INTERNAL
         from apps.accounts.permissions import may_in_any_scope
         from apps.accounts.pickers.registry import register_picker
         from apps.accounts.roles import changes, directory_groups
+        from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.accounts.sign_in import audit
         from apps.periodic_tasks import register_periodic_task
         from apps.timeline.live import stream
@@ -36,6 +38,8 @@ class AccountsConfig(AppConfig):
             active_or_invited_picker,
             permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
         )
+
+        register_search_source(ResultKind.USER, search_people)
 
         # Dual control: handlers that apply a change after a second person has approved it.
         register_change_handler(mfa_policy.DISABLE_ACTION, mfa_policy.apply_approved_disable)

@@ -12,6 +12,7 @@ from apps.accounts.people import invitation_views, profile_views, views
 from apps.accounts.people.people_import import PEOPLE_IMPORTER
 from apps.accounts.pickers.views import search
 from apps.accounts.roles import views as role_views
+from apps.accounts.search import views as search_views
 from apps.accounts.sign_in import first_administrator_views, mfa_views
 
 app_name = "accounts"
@@ -60,6 +61,8 @@ urlpatterns = [
     path("people/<uuid:person_id>/erasure/", views.erase_person, name="create_erasure"),
     path("people/<uuid:person_id>/invitation/", views.resend_invitation, name="create_invitation"),
     path("pickers/<slug:name>/", search, name="picker"),
+    path("search/", search_views.search_page, name="search"),
+    path("search/results/", search_views.palette_results, name="search_results"),
     path("invitations/", invitation_views.list_invitations, name="invitations"),
     path("invitations/<uuid:person_id>/acceptance/", invitation_views.accept_invitation, name="create_acceptance"),
     path("invitations/<uuid:person_id>/refusal/", invitation_views.decline_invitation, name="create_refusal"),

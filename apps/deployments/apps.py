@@ -15,8 +15,9 @@ class DeploymentsConfig(AppConfig):
         from apps.accounts.permission_codes import SEE
         from apps.accounts.permissions import may_in_any_scope
         from apps.accounts.pickers.registry import register_picker
+        from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.approvals.requests.lifecycle import register_decision_handlers
-        from apps.deployments import lifecycle, permissions, pickers
+        from apps.deployments import lifecycle, permissions, pickers, search
         from apps.deployments.freezes import blocked_runs, lifting, shared_accounts
         from apps.deployments.production import account_history, host_polling, shared_connections
         from apps.deployments.releases import redeployment
@@ -55,6 +56,9 @@ class DeploymentsConfig(AppConfig):
             "places-to-freeze", pickers.build_freeze_scope_picker, permission_check=permissions.may_freeze_somewhere
         )
         register_picker("releases", pickers.build_release_picker, permission_check=permissions.may_see_releases)
+
+        register_search_source(ResultKind.SERVICE, search.search_services)
+        register_search_source(ResultKind.RELEASE, search.search_releases)
 
         # A webhook from a hosting provider triggers an immediate poll for the live release.
         hook_received.connect(host_polling.handle_webhook, dispatch_uid="deployments.host_watch")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Self
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
+from django.db.models.functions import Collate
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.visibility import filter_visible_to
@@ -271,6 +272,8 @@ class Deployment(OrganisationRow):
         indexes = [
             models.Index(fields=["environment", "-deployed_at"], name="deployments_newest_first"),
             models.Index(fields=["organisation", "-deployed_at", "-id"], name="releases_newest_first"),
+            models.Index("organisation", Collate("version", "C"), name="releases_by_version"),
+            models.Index("organisation", Collate("commit", "C"), name="releases_by_commit"),
         ]
 
     def __str__(self) -> str:

@@ -13,6 +13,7 @@ urlpatterns = [
     path("automatic-rollbacks/monitors/<uuid:pk>/revocation/", views.revoke_pre_approval, name="create_revocation"),
     path("automatic-rollbacks/monitors/<uuid:pk>/modes/", views.update_trigger_mode, name="create_mode"),
     path("rollbacks/<uuid:pk>/metrics/", views.current_readings, name="measured_now"),
+    path("alert-rules/", views.alert_rule_list, name="alert_rules"),
     path("automatic-rollbacks/alert-rules/", views.create_rule, name="create_rule"),
     path("automatic-rollbacks/alert-rules/<uuid:pk>/removal/", views.retire_alert_rule, name="create_retirement"),
     path("automatic-rollbacks/user-reports/", views.create_user_report, name="create_user_report"),

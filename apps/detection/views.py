@@ -1,4 +1,4 @@
-"""Views for the signals page and its actions."""
+"""Views for automatic rollbacks and alert rules."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ RULE_SEARCH_FIELDS = ("connection__name", "labels", "severity", "environment__se
 
 @require_GET
 def signal_list(request: Request) -> HttpResponse:
-    """Show the watches with their last readings and pre-approvals, and the alert rules."""
+    """Show the watches with their last readings and pre-approvals."""
     return _render_signals_page(request)
 
 
@@ -96,6 +96,12 @@ def current_readings(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "detection/_trigger_readings.html", {"triggers": triggers})
 
 
+@require_GET
+def alert_rule_list(request: Request) -> HttpResponse:
+    """Show the alert rules and the recent alerts."""
+    return _render_alert_rules_page(request, AlertRuleForm(person=request.person))
+
+
 @require_POST
 def create_rule(request: Request) -> HttpResponse:
     """Create an alert rule."""
@@ -103,15 +109,15 @@ def create_rule(request: Request) -> HttpResponse:
     form = AlertRuleForm(request.POST, person=request.person)
     if form.is_valid() and form.create(request.person):
         messages.success(request, "Alert rule created. New matching alerts will declare an incident.")
-        return redirect("detection:signals")
-    return _render_signals_page(request, rule_form=form)
+        return redirect("detection:alert_rules")
+    return _render_alert_rules_page(request, form)
 
 
 @require_POST
 def retire_alert_rule(request: Request, pk: UUID) -> HttpResponse:
     alert_rules.retire_rule(get_or_404(AlertRule, request, pk=pk), by=request.person)
     messages.success(request, "Alert rule deleted.")
-    return redirect("detection:signals")
+    return redirect("detection:alert_rules")
 
 
 @require_POST
@@ -158,29 +164,35 @@ def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpRes
         singular="monitored playbook",
         plural="monitored playbooks",
     )
-    rule_page = search_queryset(
-        request,
-        signals_page.get_visible_rules(person),
-        search_fields=RULE_SEARCH_FIELDS,
-        singular="alert rule",
-        plural="alert rules",
-        page_param="rules_page",
-    )
     context: dict[str, Any] = {
         "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
-        "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
-        "alerts": signals_page.list_recent_detections(request.person),
         "watch_form": WatchForm(person=request.person),
-        "rule_form": AlertRuleForm(person=request.person),
         "report_form": UserReportForm(person=request.person),
         "pre_approval_form": PreApprovalForm(auto_id=False),
         "modes": MODE_LABELS,
         "may_report": may_in_any_scope(request.person, DECLARE),
         "may_watch": may_in_any_scope(request.person, PROPOSE),
-        "may_administer": may(request.person, ADMINISTER),
         **bound_forms,
     }
     return render(request, "detection/automatic_rollbacks.html", context, status=422 if bound_forms else 200)
+
+
+def _render_alert_rules_page(request: Request, form: AlertRuleForm) -> HttpResponse:
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    rule_page = search_queryset(
+        request,
+        signals_page.get_visible_rules(request.person),
+        search_fields=RULE_SEARCH_FIELDS,
+        singular="alert rule",
+        plural="alert rules",
+    )
+    context = {
+        "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
+        "alerts": signals_page.list_recent_detections(request.person),
+        "rule_form": form,
+        "may_administer": may(request.person, ADMINISTER),
+    }
+    return render(request, "detection/alert_rules.html", context, status=422 if form.is_bound else 200)
 
 
 def _get_watch_or_404(request: Request, pk: UUID) -> Watch:

@@ -11,7 +11,8 @@ class IncidentsConfig(AppConfig):
 
     def ready(self) -> None:
         """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
-        from apps.incidents import commitments, permissions, streams
+        from apps.accounts.search.registry import ResultKind, register_search_source
+        from apps.incidents import commitments, permissions, search, streams
         from apps.incidents.page import live
         from apps.timeline import entries
         from apps.timeline.live import stream
@@ -44,6 +45,8 @@ class IncidentsConfig(AppConfig):
         stream.register_topic(
             public_topic, concerns=streams.is_public_event, serialize_event=streams.serialize_public_event
         )
+
+        register_search_source(ResultKind.INCIDENT, search.search_incidents, has_suggestions=True)
 
         # Audit log: the permission check for readers.
         entries.register_read_check(permissions.may_read_audit_log)

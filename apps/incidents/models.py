@@ -82,26 +82,16 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         return incidents.only(*own_fields, *related_fields, "commander__name", "suspect__reference", "suspect__version")
 
     def matching(
-        self,
-        state: str | None = None,
-        severity: str | None = None,
-        service: str | None = None,
-        query: str | None = None,
-        *,
-        internal: bool = True,
+        self, *, state: str | None = None, severity: str | None = None, service: str | None = None
     ) -> "IncidentQuerySet":
-        """Apply the given filters. `state` may be `active`. Summaries are searched only if `internal`."""
+        """Apply the given filters. `state` may be `active`, and `service` is a slug."""
         incidents: IncidentQuerySet = self
         if state == "active":
             incidents = incidents.active()
         elif state:
             incidents = incidents.filter(state=state)
         incidents = incidents.filter(severity=severity) if severity else incidents
-        incidents = incidents.filter(service__slug=service) if service else incidents
-        for term in (query or "").split()[:8]:
-            public_match = Q(title__icontains=term) | Q(service__name__icontains=term)
-            incidents = incidents.filter(public_match | Q(summary__icontains=term) if internal else public_match)
-        return incidents
+        return incidents.filter(service__slug=service) if service else incidents
 
 
 class Incident(OrganisationRow):

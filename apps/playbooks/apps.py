@@ -16,10 +16,11 @@ class PlaybooksConfig(AppConfig):
         from apps.accounts.permissions import may_in_any_scope
         from apps.accounts.pickers.registry import register_picker
         from apps.accounts.roles.staffing import register_role_requirements
+        from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.approvals.rules.procedures import register_procedure_provider
         from apps.deployments.playbook_lookup import register_playbook_lookup
-        from apps.playbooks import library, lifecycle, pickers, review, shipped
+        from apps.playbooks import library, lifecycle, pickers, review, search, shipped
         from apps.playbooks.editor import unsaved
         from apps.providers.connections.allowed_queries import register_query_source
         from apps.timeline.audit_log import event_recorded
@@ -44,6 +45,8 @@ class PlaybooksConfig(AppConfig):
             all_playbooks_picker,
             permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
         )
+
+        register_search_source(ResultKind.PLAYBOOK, search.search_playbooks)
 
         # Manual database queries are limited to those that appear in a published playbook.
         register_query_source(library.iter_published_strings)

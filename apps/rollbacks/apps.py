@@ -90,12 +90,13 @@ class RollbacksConfig(AppConfig):
         from apps.accounts.permission_codes import PROPOSE
         from apps.accounts.permissions import may_in_any_scope
         from apps.accounts.pickers.registry import register_picker
+        from apps.accounts.search.registry import ResultKind, register_search_source
         from apps.deployments.freezes import blocked_runs
         from apps.deployments.production import live_sync
         from apps.deployments.releases import gate
         from apps.incidents import next_step
         from apps.incidents.page import chart
-        from apps.rollbacks import events, hooks
+        from apps.rollbacks import events, hooks, search
         from apps.rollbacks.advice.triage_form import get_declaration_context
         from apps.rollbacks.views import playbook_picker, run_page
         from apps.timeline.live import stream
@@ -115,6 +116,7 @@ class RollbacksConfig(AppConfig):
             playbook_picker.get_picker_choices,
             permission_check=lambda person: may_in_any_scope(person, PROPOSE),
         )
+        register_search_source(ResultKind.ROLLBACK, search.search_rollbacks)
         blocked_runs.register_source(hooks.list_freezable_runs)
         register_erasure_blocker(hooks.get_erasure_blocker)
         live_sync.register_cause_resolver(hooks.find_release_cause)

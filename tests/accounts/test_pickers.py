@@ -177,6 +177,7 @@ def test_pickers_exclude_hidden_objects(
 
 
 PAGES = (
+    "/incidents/", "/alert-rules/",
     "/incidents/new/", "/automatic-rollbacks/", "/freezes/", "/eligible-approvers/", "/people/on-call/",
     "/people/roles/founder/",
     "/incident-metrics/", "/rollbacks/",

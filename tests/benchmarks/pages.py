@@ -45,28 +45,30 @@ def main() -> None:
     parser.add_argument("--only", default="", help="measure only URLs that match this regular expression")
     args = parser.parse_args()
     folder = args.folder.resolve()
-    if not (folder / "made").exists():
-        create_instances(folder)
+    create_instances(folder, list(COMPANIES))
     with ExitStack() as stack:
         instances = [stack.enter_context(run_instance(folder / name)) for name in COMPANIES]
         readers = [stack.enter_context(start_reader(instance)) for instance in instances]
-        urls, *_ = [_read_reply(reader) for reader in readers]
+        urls, *_ = [read_reply(reader) for reader in readers]
         print(format_table({url: measure_url(readers, url) for url in urls if re.search(args.only, url)}))
 
 
-def create_instances(folder: Path) -> None:
-    """Run one rollback in a demo instance, then copy the instance and fill the copies."""
-    folder.mkdir(mode=0o711)
-    (folder / "demo").mkdir(mode=0o711)
-    with run_instance(folder / "demo") as demo:
-        _run_in_instance(demo, f"filled.finished_rollback({TEAM!r})")
-    for name, companies in COMPANIES.items():
-        if companies:
-            subprocess.run(["cp", "-aL", folder / "demo", folder / name], check=True)
+def create_instances(folder: Path, names: Sequence[str]) -> None:
+    """Create the named instances that are missing: run one rollback in the demo, then copy it and fill the copies."""
+    folder.mkdir(mode=0o711, exist_ok=True)
+    for name in dict.fromkeys(("demo", *names)):
+        if (marker := folder / f"{name}.ready").exists():
+            continue
+        if name == "demo":
+            (folder / name).mkdir(mode=0o711)
+            with run_instance(folder / name) as demo:
+                _run_in_instance(demo, f"filled.finished_rollback({TEAM!r})")
+        else:
+            subprocess.run(["cp", "-aLT", folder / "demo", folder / name], check=True)
             with run_instance(folder / name) as copy:
                 copy.run_portal("unfreeze", "--all", "--reason", "A copy for a benchmark", *UNFREEZING)
-                _run_in_instance(copy, f"filled.fill({TEAM!r}, {companies})")
-    (folder / "made").touch()
+                _run_in_instance(copy, f"filled.fill({TEAM!r}, {COMPANIES[name]})")
+        marker.touch()
 
 
 @contextmanager
@@ -91,7 +93,7 @@ def start_reader(instance: Instance) -> Iterator[Reader]:
 
 def measure_url(readers: Sequence[Reader], url: str) -> list[PageCost]:
     """Return the cost of a URL in each instance."""
-    all_rounds = [[_request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)]
+    all_rounds = [[request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)]
     rounds = all_rounds[WARMUP_ROUNDS:]
     return [
         PageCost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
@@ -130,12 +132,14 @@ def _build_shell_command(instance: Instance, code: str) -> list[str]:
     return [str(ROOT / "bin" / "portal"), "--data-dir", str(instance.data), "shell", "-v", "0", "-c", code]
 
 
-def _request_measurement(reader: Reader, url: str) -> Any:
+def request_measurement(reader: Reader, url: str) -> Any:
+    """Return the seconds, query count and size of one request."""
     print(url, file=reader.stdin, flush=True)
-    return _read_reply(reader)
+    return read_reply(reader)
 
 
-def _read_reply(reader: Reader) -> Any:
+def read_reply(reader: Reader) -> Any:
+    """Return the reader's next line of JSON."""
     assert reader.stdout
     if not (line := reader.stdout.readline()):
         raise RuntimeError("A reader process exited without responding. See its output above.")

@@ -35,7 +35,7 @@ FEW, MANY = 21, 42  # both are more than one page
 PAGES = (
     "/", "/services/", "/services/?find=service", "/playbooks/", "/matrix/", "/drills/", "/people/",
     "/people/?find=person", "/people/access/", "/notification-rules/", "/automatic-rollbacks/",
-    "/status-page/", "/subscribers/",
+    "/alert-rules/", "/status-page/", "/subscribers/", "/search/?q=service", "/search/?q=trouble",
     "/incident-metrics/?by=service",
 )  # fmt: skip
 LISTS = (

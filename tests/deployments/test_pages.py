@@ -5,10 +5,11 @@ from typing import Any
 
 import pytest
 from django.test import Client
+from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
-from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Service
+from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
 from apps.deployments.overview import get_production_environments, summarize_environments
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_browser
@@ -222,6 +223,16 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
 
     assert not FreezeSwitch.objects.get().frozen
     assert "No active freezes" in get_text(admin.get("/freezes/"))
+
+
+def test_freeze_page_lists_releases_blocked_by_a_rollback(production: Environment, admin: Client) -> None:
+    deployment = DeploymentFactory(environment=production)
+    pin = Pin.objects.create(
+        organisation=production.organisation, environment=production, deployment=deployment, since=timezone.now()
+    )
+    assert 'id="blocked-releases"' in admin.get("/freezes/").content.decode()
+    Pin.objects.filter(pk=pin.pk).update(lifted_at=timezone.now())
+    assert 'id="blocked-releases"' not in admin.get("/freezes/").content.decode()
 
 
 def test_organisation_admin_is_not_offered_global_freeze(production: Environment, ada: Person) -> None:

@@ -47,6 +47,15 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
     assert "No monitored playbooks" in browser.get("/automatic-rollbacks/").content.decode()
 
 
+def test_alert_rules_are_managed_on_their_own_page(calm_scenario: Any) -> None:
+    browser = sign_in(PersonFactory(organisation=calm_scenario.organisation, roles=["admin"]))
+    response = browser.post("/automatic-rollbacks/alert-rules/", {"labels": "team=web"})
+    assert (response.status_code, response.context["rule_form"]["labels"].value()) == (422, "team=web")
+    form_data = {"labels": "team=web", "environment": calm_scenario.environment.pk, "severity": "P1"}
+    response = browser.post("/automatic-rollbacks/alert-rules/", form_data, follow=True)
+    assert (response.redirect_chain, len(response.context["rules"])) == ([("/alert-rules/", 302)], 1)
+
+
 def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, watch: Watch) -> None:
     file_reports(calm_scenario)
     poll_watch_now(watch)

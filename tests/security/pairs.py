@@ -8,6 +8,7 @@ from __future__ import annotations
 
 # API operation → page. `POST name` is used where GET on that page requires different permissions.
 EQUIVALENT_PAGES: dict[str, str] = {
+    "get_search_results": "accounts:search",
     # people
     "list_people": "accounts:people",
     "get_person": "accounts:person",
@@ -193,12 +194,12 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "update_monitor_trigger": "detection:create_mode",
     "create_pre_approval": "detection:create_agreement",
     "delete_pre_approval": "detection:create_revocation",
-    "list_alert_rules": "detection:signals",
+    "list_alert_rules": "detection:alert_rules",
     "create_alert_rule": "detection:create_rule",
     "delete_alert_rule": "detection:create_retirement",
     "list_user_reports": "detection:signals",
     "create_user_report": "detection:create_user_report",
-    "list_alerts": "detection:signals",
+    "list_alerts": "detection:alert_rules",
     "classify_alert": "detection:create_verdict",
     # metrics, drills and postmortems
     "get_metrics": "figures:figures",

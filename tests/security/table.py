@@ -80,6 +80,7 @@ REDEPLOYMENT_BODY = {"version": "v3", "root_cause": "A typo", "evidence": "A tes
 NO_PERSONA = frozenset({"unassigned: break-glass is never allowed with a token"})
 REQUIRED_APPROVERS = frozenset({"approver", "founder"})
 UNFREEZE_APPROVERS = frozenset({"admin", "everything"})  # may freeze; the operator requested it, so cannot vote
+BROAD_SEARCH = {"q": "a"}  # matches most objects, so that the matrix would detect a leak
 INCIDENT = {"incident": "{incident}"}
 COUNTERPART_BODY = {"connection": "{connection}", "reference": "Q1"}
 OWNER_OR_ADMIN = AccessRule(permissions=frozenset({ADMINISTER}), personas=frozenset({"responder"}), scopes=WRITE)
@@ -151,6 +152,9 @@ PEOPLE = {
     "accounts:create_distinction": requires(ADMINISTER, body={"other": "{somebody}"}),
     "accounts:create_invitation": requires(ADMINISTER),
     "accounts:picker": INTERNAL_ONLY,
+    "accounts:search": AccessRule(query=BROAD_SEARCH),
+    "accounts:search_results": AccessRule(query=BROAD_SEARCH),
+    "api:get_search_results": api_read(query=BROAD_SEARCH),
     "accounts:on_call": INTERNAL_ONLY,
     "accounts:set_rotation": requires(ADMINISTER, body={"days": "7", "hands_over_at": "09:00", "person_0": "{person}"}),
     "accounts:create_cover": AccessRule(
@@ -659,6 +663,7 @@ SIGNALS = {
     "detection:measured_now": INTERNAL_ONLY,
     "detection:create_agreement": requires(PROPOSE, body={"days": "7", "every_minutes": "60"}),
     "detection:create_revocation": requires(PROPOSE, MAY_APPROVE, FREEZE),
+    "detection:alert_rules": INTERNAL_ONLY,
     "detection:create_rule": requires(ADMINISTER),
     "detection:create_retirement": requires(ADMINISTER),
     "detection:create_report": requires(DECLARE),

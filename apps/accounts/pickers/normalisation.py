@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from typing import Any
 
 from django.db.models import CharField, Func
 
@@ -11,6 +12,11 @@ from apps.accounts.parsing.whitespace import normalise_whitespace
 
 SEPARATOR_PATTERN = r"[\s!-/:-@\[-`{-~·–—]+"  # word separators, which never distinguish two names
 ACCENT_PATTERN = "[\u0300-\u036f]"
+STROKED_LETTERS, PLAIN_LETTERS = "øłđħ", "oldh"  # Unicode does not decompose a stroke into an accent
+FOLD_SQL = (
+    f"replace(translate(lower(regexp_replace(normalize(%(expressions)s, NFKD), '{ACCENT_PATTERN}', '', 'g')), "
+    f"'{STROKED_LETTERS}', '{PLAIN_LETTERS}'), 'ß', 'ss')"
+)
 
 
 def sanitise_input(text: str) -> str:
@@ -20,7 +26,7 @@ def sanitise_input(text: str) -> str:
 
 def split_words(text: str) -> list[str]:
     """Split into normalised words: “Portal / Production” gives portal and production."""
-    return [word for word in re.split(SEPARATOR_PATTERN, _fold_case_and_accents(text)) if word]
+    return [word for word in re.split(SEPARATOR_PATTERN, fold_text(text)) if word]
 
 
 def normalise_name(text: str) -> str:
@@ -33,11 +39,26 @@ class NormalisedName(Func):
 
     arity = 1
     output_field = CharField()
+    template = f"regexp_replace({FOLD_SQL}, '{SEPARATOR_PATTERN}', '', 'g')"
+
+
+class FoldedText(Func):
+    """SQL expression for lowercase text without accents. ASCII text skips the much slower Unicode normalisation."""
+
+    arity = 1
+    output_field = CharField()
     template = (
-        f"regexp_replace(lower(regexp_replace(normalize(%(expressions)s, NFKD), '{ACCENT_PATTERN}', '', 'g')), "
-        f"'{SEPARATOR_PATTERN}', '', 'g')"
+        "CASE WHEN octet_length(%(expressions)s) = length(%(expressions)s) "
+        f'THEN lower(%(expressions)s COLLATE "C") COLLATE "default" ELSE {FOLD_SQL} END'
     )
 
+    def as_sql(self, *args: Any, **kwargs: Any) -> tuple[str, Any]:
+        """Repeat the parameters for each use of the argument in the template."""
+        sql, params = super().as_sql(*args, **kwargs)
+        return sql, tuple(params) * self.template.count("%(expressions)s")
 
-def _fold_case_and_accents(text: str) -> str:
-    return re.sub(ACCENT_PATTERN, "", unicodedata.normalize("NFKD", sanitise_input(text))).lower()
+
+def fold_text(text: str) -> str:
+    """Fold text the way `FoldedText` folds a column."""
+    lowercase = re.sub(ACCENT_PATTERN, "", unicodedata.normalize("NFKD", sanitise_input(text))).lower()
+    return lowercase.translate(str.maketrans(STROKED_LETTERS, PLAIN_LETTERS)).replace("ß", "ss")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from django.db.models import QuerySet
 from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
@@ -11,7 +12,8 @@ from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.visibility import can_see
+from apps.accounts.rest_api import paginate_history
+from apps.accounts.visibility import can_see, filter_by_visibility, filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
 from apps.deployments import lifecycle, permissions
@@ -23,7 +25,7 @@ from apps.deployments.freezes.blocked_runs import (
 )
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.models import Freeze
+from apps.deployments.models import Freeze, Pin
 from apps.deployments.views.freeze_forms import FreezeForm, LiftFreezeForm
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import InvalidInputError, PermissionResult
@@ -67,6 +69,7 @@ def freeze_list(request: Request) -> HttpResponse:
         "form": form,
         "freeze_rows": [_build_row(request, freeze, held_runs, active) for freeze in active],
         "lifted_freezes": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
+        "pins": paginate_history(request, _get_active_pins(request), order="-since"),
         "may_freeze": permissions.may_freeze_somewhere(request.person),
         "may_request_lift": permissions.may_request_lift(request.person),
     }
@@ -95,6 +98,13 @@ def _build_row(
     held_runs = filter_blocked_by(freeze, all_held_runs)
     resuming_runs = list_resuming_work(freeze, all_held_runs, active_freezes)
     return FreezeRow(freeze, format_scope(freeze), approval_request, vote_permission, held_runs, resuming_runs)
+
+
+def _get_active_pins(request: Request) -> QuerySet[Pin]:
+    """Return the release blocks left by rollbacks, as far as the viewer sees them on the service pages."""
+    pins = filter_visible_to(Pin.objects.filter(lifted_at=None), request.person)
+    pins = filter_by_visibility(pins, permissions.get_release_visibility(request.person))
+    return pins.select_related("environment__service", "deployment")
 
 
 def _get_freeze_or_404(request: Request, freeze_id: str) -> Freeze:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from typing import Annotated, Any
+from uuid import UUID
 
+from django.db.models import Q
 from django.http import StreamingHttpResponse
 from ninja import Field, Query, Router, Status
 
@@ -11,7 +13,8 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.search.query import parse_query
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.deployments.models import Service
 from apps.incidents import corrections, lifecycle, streams
 from apps.incidents.api.serializers import as_json
@@ -19,6 +22,7 @@ from apps.incidents.api.terms import resolve_clients, resolve_components
 from apps.incidents.commitments import FollowUp, list_follow_ups
 from apps.incidents.models import Incident, Severity
 from apps.incidents.permissions import can_see_internal
+from apps.incidents.search import filter_by_query
 from apps.incidents.states import IncidentState
 from apps.incidents.terms import parse_severity_filter
 from apps.timeline import entries
@@ -88,8 +92,11 @@ class Incidents(rest_api.Listing):
 
     state: Annotated[str, rest_api.OneOf(("active", *IncidentState), filter=True)] | None = None
     severity: Annotated[str, rest_api.OneOf(Severity, filter=True)] | None = None
-    service: str | None = None
-    q: str | None = Field(None, description="Search the title and summary.")
+    service: str | None = Field(None, description="Service slug")
+    commander: str | None = Field(
+        None, description="The commander's user ID or email. Matches only incidents to which you have internal access."
+    )
+    q: str | None = Field(None, description="Search the reference, title, service name and summary.")
 
 
 class Pages(rest_api.Listing):
@@ -99,16 +106,26 @@ class Pages(rest_api.Listing):
 @router.get("/incidents", response=dict, summary="List incidents")
 def list_incidents(request: Request, listing: Query[Incidents]) -> dict[str, Any]:
     """Newest first. Filters are combined with AND. A filter that matches nothing returns an empty list."""
-    internal = get_internal_visibility(request.actor).unrestricted
     incidents = Incident.objects.filter(organisation=request.organisation).for_list()
     severity = parse_severity_filter(request.organisation.pk, listing.severity)
-    incidents = incidents.matching(listing.state, severity, listing.service, listing.q, internal=internal)
+    incidents = incidents.matching(state=listing.state, severity=severity, service=listing.service)
+    incidents = filter_by_query(incidents, request.actor, parse_query(listing.q or ""))
+    if listing.commander:  # the commander is internal, so the filter must not reveal it
+        incidents = filter_by_visibility(incidents, get_internal_visibility(request.actor))
+        incidents = incidents.filter(_build_commander_filter(listing.commander))
     return rest_api.paginate(
         request,
         incidents,
         order="-declared_at",
         render=lambda incident: as_json(incident, can_see_internal(request.actor, incident)),
     )
+
+
+def _build_commander_filter(id_or_email: str) -> Q:
+    try:
+        return Q(commander=UUID(id_or_email))
+    except ValueError:
+        return Q(commander__email__iexact=id_or_email)
 
 
 @router.post("/incidents", response={201: dict}, summary="Declare an incident")

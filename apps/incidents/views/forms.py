@@ -234,31 +234,3 @@ class ReopenForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="Internal. Stakeholders see only that the incident was reopened.",
     )
-
-
-class IncidentFilterForm(forms.Form):
-    """Filters for the incident list."""
-
-    state = forms.ChoiceField(
-        label="State",
-        required=False,
-        choices=[
-            ("", "All"),
-            ("active", "Active"),
-            ("investigating", "Investigating"),
-            ("identified", "Identified"),
-            ("rolling_back", "Rolling back"),
-            ("monitoring", "Monitoring"),
-            ("resolved", "Resolved"),
-        ],
-    )
-    severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "All"), *Severity.choices])
-    service = forms.CharField(label="Service", required=False, max_length=60)
-    q = forms.CharField(
-        label="Search", required=False, max_length=100, widget=forms.TextInput(attrs={"type": "search"})
-    )
-
-    def get_filters(self) -> dict[str, str]:
-        """Return the non-empty filters, ignoring invalid values."""
-        self.is_valid()
-        return {name: value for name, value in self.cleaned_data.items() if value}

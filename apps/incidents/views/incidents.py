@@ -30,12 +30,12 @@ from apps.incidents.views.forms import (
     CauseForm,
     CommanderForm,
     DeclareForm,
-    IncidentFilterForm,
     ReopenForm,
     ResolveForm,
     SeverityForm,
     TimelineFilterForm,
 )
+from apps.incidents.views.list_filters import IncidentFilterForm
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
 from apps.timeline import entries as audit_entries
 from apps.timeline.exceptions import InvalidInputError
@@ -77,15 +77,11 @@ def incident_list(request: Request) -> HttpResponse:
     """List the incidents, latest first, with filters."""
     if not can_see_internal(request.person):
         return redirect("incidents:home")
-    form = IncidentFilterForm(request.GET)
-    filters = form.get_filters()
-    incidents = Incident.objects.visible_to(request.person).with_related()
-    incidents = incidents.matching(
-        filters.get("state"), filters.get("severity"), filters.get("service"), filters.get("q")
-    )
+    form = IncidentFilterForm(request.GET, person=request.person)
+    incidents = form.apply(Incident.objects.visible_to(request.person).with_related())
     incidents = filter_by_visibility(incidents, get_internal_visibility(request.person))
     page = paginate_history(request, incidents, order="-declared_at")
-    context = {"incidents": page, "form": form, "filtered": bool(filters)}
+    context = {"incidents": page, "form": form, "filtered": form.is_filtered}
     return render(request, "incidents/list.html", {**context, "may_declare": may_declare(request.person)})
 
 

@@ -1,0 +1,73 @@
+"""Parses a search query and matches it in Postgres, ignoring case, accents and punctuation."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Any
+
+from django.db.models import BooleanField, Case, CharField, F, Func, QuerySet, Value, When
+from django.db.models.lookups import StartsWith
+
+from apps.accounts.pickers.normalisation import FoldedText, fold_text, normalise_name, sanitise_input
+from apps.accounts.pickers.picker import MAX_QUERY_LENGTH
+from apps.timeline.exceptions import InvalidInputError
+
+QUERY_TOO_LONG_MESSAGE = f"The search is too long. Shorten it to {MAX_QUERY_LENGTH} characters or fewer."
+TERM_RE = re.compile(r"[^\W_]+(?:\.\d[^\W_]*)*")  # a version such as v2.31.0 is one term
+VERSION_RE = re.compile(r"v?(\d+\.\d.*)")
+REFERENCE_RE = re.compile(r"(inc|rb|)(\d{1,9})", re.ASCII)  # applied to the normalised query
+
+
+class ContainsAll(Func):
+    """SQL condition that a text matches every LIKE pattern in an array. The text is evaluated once."""
+
+    template = "(%(expressions)s::text[]))"
+    arg_joiner = " LIKE ALL("
+    output_field = BooleanField()
+
+
+@dataclass(frozen=True)
+class SearchQuery:
+    """The text as typed, and its folded terms. A match contains every term."""
+
+    text: str
+    terms: tuple[str, ...]
+
+    @property
+    def has_version(self) -> bool:
+        """Whether one of the terms is a version number."""
+        return any(VERSION_RE.fullmatch(term) for term in self.terms)
+
+    @property
+    def reference(self) -> tuple[str, int] | None:
+        """The prefix and number if the query is a reference: ("inc", 7) for “INC-7” or “inc 7”, ("", 7) for “#7”."""
+        match = None if self.has_version else REFERENCE_RE.fullmatch(normalise_name(self.text))
+        return (match[1], int(match[2])) if match else None
+
+    def matches_text(self, text: str) -> bool:
+        """Return whether `text` contains every term."""
+        folded_text = fold_text(text)
+        return all(term in folded_text for term in self.terms)
+
+    def matches_columns(self, *columns: Any) -> Any:
+        """Return the SQL condition that every term occurs in one of the columns, given as names or expressions."""
+        if not self.terms:
+            return Value(False)
+        folded_columns = [FoldedText(F(column) if isinstance(column, str) else column) for column in columns]
+        text = Func(Value(" "), *folded_columns, function="concat_ws", output_field=CharField())
+        return ContainsAll(text, Value([f"%{term}%" for term in self.terms]))  # terms contain no wildcards
+
+    def search_by_name(self, rows: QuerySet[Any], *other_columns: str) -> QuerySet[Any]:
+        """Return the matching rows in order of `name`, beginning with the names that start with the first term."""
+        starts_with_term = StartsWith(FoldedText("name"), self.terms[0])
+        rank = Case(When(starts_with_term, then=0), default=1)
+        return rows.filter(self.matches_columns("name", *other_columns)).order_by(rank, "name", "pk")
+
+
+def parse_query(text: str) -> SearchQuery:
+    """Parse user input. Raises InvalidInputError if it is too long."""
+    if len(text.strip()) > MAX_QUERY_LENGTH:
+        raise InvalidInputError(QUERY_TOO_LONG_MESSAGE, field="q")
+    terms = (match[1] if (match := VERSION_RE.fullmatch(term)) else term for term in TERM_RE.findall(fold_text(text)))
+    return SearchQuery(sanitise_input(text), tuple(dict.fromkeys(terms)))

@@ -1,0 +1,80 @@
+"""The registry of search sources, and the search across them. Each app registers its sources in its `apps.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from django.db.models import TextChoices
+
+from apps.accounts.actors import Principal
+from apps.accounts.pickers.normalisation import normalise_name
+from apps.accounts.search.query import SearchQuery
+
+DEFAULT_LIMIT, MAX_LIMIT = 5, 50  # results of each kind
+
+
+class ResultKind(TextChoices):
+    """The kinds of result, in display order."""
+
+    ACTION = "action", "Actions"
+    INCIDENT = "incident", "Incidents"
+    ROLLBACK = "rollback", "Rollbacks"
+    SERVICE = "service", "Services"
+    RELEASE = "release", "Releases"
+    PLAYBOOK = "playbook", "Playbooks"
+    USER = "user", "Users"
+    PAGE = "page", "Pages"
+
+
+@dataclass(frozen=True)
+class SearchResult:
+    """A link to an object or a page. `reference` is a short identifier, such as INC-7."""
+
+    title: str
+    url: str
+    id: str = ""
+    reference: str = ""
+    detail: str = ""
+    severity: str = ""
+    state: str = ""
+    timestamp: datetime | None = None
+
+
+@dataclass(frozen=True)
+class ResultGroup:
+    """The first results of one kind."""
+
+    kind: ResultKind
+    results: Sequence[SearchResult]
+    has_more: bool
+
+
+SearchSource = Callable[[Principal, SearchQuery, int], Sequence[SearchResult]]
+_sources: dict[ResultKind, tuple[SearchSource, bool]] = {}
+
+
+def register_search_source(kind: ResultKind, source: SearchSource, *, has_suggestions: bool = False) -> None:
+    """Register `source(viewer, query, limit)`, which must match and return only what the viewer may read.
+
+    With `has_suggestions`, the source is also called for an empty query.
+    """
+    _sources[kind] = (source, has_suggestions)
+
+
+def search(viewer: Principal, query: SearchQuery, *, kind: str = "", limit: int = DEFAULT_LIMIT) -> list[ResultGroup]:
+    """Return up to `limit` results of each kind, or of `kind` alone. Groups with an exact match come first."""
+    groups = []
+    for result_kind in ResultKind:
+        source, has_suggestions = _sources[result_kind]
+        is_searched = kind in ("", result_kind) and (query.terms or (has_suggestions and not query.text))
+        if is_searched and (results := source(viewer, query, limit + 1)):
+            groups.append(ResultGroup(result_kind, results[:limit], has_more=len(results) > limit))
+    return sorted(groups, key=lambda group: not _is_exact_match(group.results[0], query))
+
+
+def _is_exact_match(result: SearchResult, query: SearchQuery) -> bool:
+    names = {normalise_name(name) for name in (result.title, result.reference) if name}
+    normalised_query = normalise_name(query.text)
+    return bool(names & {normalised_query, f"v{normalised_query}"})  # a version may be typed without its “v”

@@ -1,0 +1,85 @@
+"""The search sources for services and releases."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from django.db.models import Case, QuerySet, When
+from django.db.models.functions import Collate, Left
+from django.urls import reverse
+
+from apps.accounts.actors import Principal
+from apps.accounts.search.query import SearchQuery
+from apps.accounts.search.registry import SearchResult
+from apps.accounts.visibility import filter_by_visibility
+from apps.deployments.models import Deployment, Service
+from apps.deployments.permissions import get_release_visibility, may_see_releases
+from apps.deployments.versions import SHORT_COMMIT_LENGTH, list_spellings
+
+MAX_RECENT_RELEASES = 500  # searched by any word; older releases are found by version or commit
+MAX_PREFIX_MATCHES = 1000
+MAX_VERSION_WORDS = 3
+COMMIT_RE = re.compile(r"[0-9a-f]{4,64}")
+LAST_CHARACTER = "\U0010ffff"
+TEXT_COLUMNS = ("version", "summary", "author", "reference")
+RESULT_FIELDS = ("version", "commit", "summary", "deployed_at", "service__slug", "service__name", "environment__name")
+
+
+def search_services(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
+    """Find services by name or slug."""
+    return [
+        SearchResult(
+            id=str(service.pk),
+            title=service.name,
+            url=reverse("deployments:service", args=[service.slug]),
+            detail=service.slug,
+        )
+        for service in query.search_by_name(Service.objects.visible_to(viewer), "slug")[:limit]
+    ]
+
+
+def search_releases(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
+    """Find releases by version, commit, summary, author or reference: exact versions first, then the newest."""
+    if not may_see_releases(viewer):
+        return []
+    visible = filter_by_visibility(Deployment.objects.visible_to(viewer), get_release_visibility(viewer))
+    commits = [term for term in query.terms if COMMIT_RE.fullmatch(term)]
+    words = [word for word in query.text.split() if any(map(str.isdecimal, word))][:MAX_VERSION_WORDS]
+    versions = sorted({spelling for word in words for spelling in (*list_spellings(word), word.lower())})
+    columns: list[Any] = [*TEXT_COLUMNS, *(Left("commit", len(commit)) for commit in commits)]
+    if versions or commits:  # a service name narrows these, but alone it would list all of the service's releases
+        columns += ["service__slug", "service__name", "environment__name"]
+    recent, *older = _iter_candidate_ids(visible, versions, commits)
+    releases = (
+        Deployment.objects.filter(query.matches_columns(*columns), pk__in=recent.union(*older, all=True))
+        .select_related("service", "environment")
+        .only(*RESULT_FIELDS)
+        .order_by(Case(When(version__in=versions, then=0), default=1), "-deployed_at")
+    )
+    return [_build_release_result(release) for release in releases[:limit]]
+
+
+def _iter_candidate_ids(releases: QuerySet[Deployment], versions: list[str], commits: list[str]) -> Iterator[Any]:
+    """Yield bounded index scans: the recent releases, then those with each version or commit prefix.
+
+    Prefixes are ranges because, under row-level security, Postgres uses an index only for leakproof operators. LIKE and
+    the full-text operators are not leakproof.
+    """
+    yield releases.order_by("-deployed_at").values("pk")[:MAX_RECENT_RELEASES]
+    for column, prefixes in (("version", versions), ("commit", commits[:1])):
+        for prefix in prefixes:
+            matches = releases.alias(key=Collate(column, "C")).filter(key__gte=prefix, key__lt=prefix + LAST_CHARACTER)
+            yield matches.order_by("key").values("pk")[:MAX_PREFIX_MATCHES]
+
+
+def _build_release_result(release: Deployment) -> SearchResult:
+    location = f"{release.service.name} / {release.environment.name}"
+    return SearchResult(
+        id=str(release.pk),
+        title=release.version,
+        url=f"{reverse('deployments:service', args=[release.service.slug])}#deployment-{release.pk}",
+        detail=" · ".join(filter(None, (location, release.commit[:SHORT_COMMIT_LENGTH], release.summary))),
+        timestamp=release.deployed_at,
+    )

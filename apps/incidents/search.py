@@ -1,0 +1,55 @@
+"""Text search for incidents, used by the incident lists and by global search."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.db.models import Case, Q, When
+
+from apps.accounts.actors import Principal
+from apps.accounts.search.query import SearchQuery
+from apps.accounts.search.registry import SearchResult
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.incidents.models import Incident, IncidentQuerySet
+from apps.incidents.permissions import can_see_internal
+
+RESULT_FIELDS = (
+    *("organisation", "number", "title", "severity", "state", "declared_at"),
+    *("service__name", "environment__name", "environment__service"),
+)
+
+
+def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: SearchQuery) -> IncidentQuerySet:
+    """Match the reference, title, service name and, where the viewer has internal access, the summary."""
+    if not query.text:
+        return incidents
+    prefix, number = query.reference or ("", None)
+    if prefix == "inc":
+        return incidents.filter(number=number)
+    visibility = get_internal_visibility(viewer)
+    summary: Any = "summary"
+    if not visibility.unrestricted:
+        summary = Case(When(pk__in=filter_by_visibility(incidents, visibility).values("pk"), then="summary"))
+    condition = Q(query.matches_columns("title", "service__name", summary))
+    return incidents.filter(condition | Q(number=number) if number and not prefix else condition)
+
+
+def search_incidents(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
+    """Find incidents, newest first. An empty query returns the active ones."""
+    incidents = Incident.objects.visible_to(viewer)
+    incidents = filter_by_query(incidents, viewer, query) if query.text else incidents.active()
+    if query.reference:
+        incidents = incidents.order_by(Case(When(number=query.reference[1], then=0), default=1), "-declared_at")
+    return [
+        SearchResult(
+            id=str(incident.pk),
+            reference=incident.reference,
+            title=incident.title,
+            url=incident.get_absolute_url() if can_see_internal(viewer, incident) else incident.status_url,
+            detail=f"{incident.service.name} / {incident.environment.name}",
+            severity=incident.severity,
+            state=incident.state,
+            timestamp=incident.declared_at,
+        )
+        for incident in incidents.select_related("service", "environment").only(*RESULT_FIELDS)[:limit]
+    ]

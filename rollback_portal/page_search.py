@@ -1,0 +1,61 @@
+"""The search sources for the main actions and for pages. An action only opens its form."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from apps.accounts.actors import Actor, Principal
+from apps.accounts.permission_codes import ADMINISTER
+from apps.accounts.permissions import may
+from apps.accounts.search.query import SearchQuery
+from apps.accounts.search.registry import SearchResult
+from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
+from apps.incidents.permissions import can_see_internal, may_declare
+from apps.playbooks.permissions import may_edit
+from apps.timeline.exceptions import PermissionResult
+from rollback_portal.menu import SECTIONS, may_open
+
+
+class Action(NamedTuple):
+    """A link to a form. `keywords` are other words that find it."""
+
+    title: str
+    url: str
+    permission_check: Callable[[Actor], PermissionResult]
+    keywords: str
+
+
+ACTIONS = (
+    Action("Declare incident", "/incidents/new/", may_declare, "new create report outage"),
+    Action("Start freeze", "/freezes/#new-freeze", may_freeze_somewhere, "new create stop kill switch"),
+    Action("New playbook", "/playbooks/new/", may_edit, "add create runbook"),
+    Action("Invite user", "/people/new/", lambda viewer: may(viewer, ADMINISTER), "add new create people"),
+    Action("Add service", "/services/new/", may_manage_services, "new create"),
+    Action("Add connection", "/connections/new/", lambda viewer: may(viewer, ADMINISTER), "new create integration"),
+)
+
+
+def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
+    """Find the actions that the viewer may perform."""
+    return [
+        SearchResult(action.title, action.url)
+        for action in ACTIONS
+        if query.matches_text(f"{action.title} {action.keywords}") and action.permission_check(viewer)
+    ][:limit]
+
+
+def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
+    """Find the viewer's menu pages and personal pages. Matches in the title come first."""
+    pages = [
+        SearchResult(page.heading, page.url, detail="" if section == page.heading else section)
+        for section, section_pages in SECTIONS.items()
+        for page in section_pages
+        if may_open(viewer, page)
+    ]
+    if not can_see_internal(viewer):
+        pages.append(SearchResult("Status", "/"))
+    pages.append(SearchResult("Profile", "/profile/", detail="Password, two-factor authentication and tokens"))
+    pages.append(SearchResult("Notification settings", "/profile/notifications/", detail="Profile"))
+    matches = [page for page in pages if query.matches_text(f"{page.title} {page.detail} {page.url}")]
+    return sorted(matches, key=lambda page: not query.matches_text(page.title))[:limit]
