@@ -35,9 +35,9 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Metrics", "/incident-metrics/"),
     ),
     "Approvals": (
-        MenuItem("Requests", "/approvals/"),
-        MenuItem("Break-glass", "/approvals/break-glass/"),
-        MenuItem("Approval rules", "/rules/"),
+        MenuItem("All approvals", "/approvals/"),
+        MenuItem("Break-glass history", "/approvals/break-glass/"),
+        MenuItem("Approval rules", "/rules/", other_prefixes=("/eligible-approvers/",)),
     ),
     "Rollbacks": (
         MenuItem("All rollbacks", "/rollbacks/"),
@@ -47,7 +47,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
     ),
     "Services": (MenuItem("Services", "/services/", other_prefixes=("/deployments/",)),),
     "Playbooks": (
-        MenuItem("All playbooks", "/playbooks/"),
+        MenuItem("All playbooks", "/playbooks/", other_prefixes=("/rollbacks/dry-runs/",)),
         MenuItem("Decision matrix", "/matrix/"),
         MenuItem("Drills", "/drills/"),
     ),
@@ -58,7 +58,7 @@ SECTIONS: dict[str, tuple[MenuItem, ...]] = {
         MenuItem("Status page", "/status-page/", ADMINISTER, other_prefixes=("/subscribers/", "/maintenance/")),
         MenuItem("Notifications", "/notification-rules/", ADMINISTER),
         MenuItem("Severities and clients", "/incidents/settings/"),
-        MenuItem("API tokens", "/people/tokens/", ADMINISTER),
+        MenuItem("Service tokens", "/people/tokens/", ADMINISTER),
         MenuItem("Audit log", "/audit/"),
     ),
 }

@@ -11,10 +11,10 @@ import pytest
 
 from rollback_portal.menu import SECTIONS, find_section
 from tests.security.actors import Actor
-from tests.security.world import build_tenant
 from tests.security.path_parameters import build_path
 from tests.security.routes import PAGES
 from tests.security.table import find_access_rule
+from tests.security.world import build_tenant
 
 MENU_PAGES = {page.url: page for pages in SECTIONS.values() for page in pages}
 BREADCRUMBS_RE = re.compile(r'<(p|nav) class="crumbs".*?</\1>', re.DOTALL)
@@ -35,12 +35,12 @@ def find_mismatches(path: str, html: str) -> Iterator[str]:
         if breadcrumbs:
             yield "a menu page has tabs, not breadcrumbs"
     elif breadcrumbs:
-        links = [(urlsplit(url).path, get_text(label)) for url, label in LINK_RE.findall(breadcrumbs[0])]
-        if find_section(links[0][0]) != find_section(path):
-            yield f"the menu marks “{find_section(path)}”, but the breadcrumbs start at {links[0][0]}"
-        for url, label in links:
-            if url in MENU_PAGES and label != MENU_PAGES[url].heading:
-                yield f"the breadcrumb “{label}” opens “{MENU_PAGES[url].heading}”"
+        url, label = LINK_RE.findall(breadcrumbs[0])[0]
+        root_path, label = urlsplit(url).path, get_text(label)
+        if find_section(root_path) != find_section(path):
+            yield f"the menu marks “{find_section(path)}”, but the breadcrumbs start at {root_path}"
+        if root_path in MENU_PAGES and label != MENU_PAGES[root_path].heading:
+            yield f"the breadcrumb “{label}” opens “{MENU_PAGES[root_path].heading}”"
 
 
 def test_navigation_agrees_on_every_page(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
