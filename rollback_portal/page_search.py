@@ -26,9 +26,12 @@ class Action(NamedTuple):
     keywords: str
 
 
-ACTIONS = (
+MAIN_ACTIONS = (  # offered before anything is typed
     Action("Declare incident", "/incidents/new/", may_declare, "new create report outage"),
     Action("Start freeze", "/freezes/#new-freeze", may_freeze_somewhere, "new create stop kill switch"),
+)
+ACTIONS = (
+    *MAIN_ACTIONS,
     Action("New playbook", "/playbooks/new/", may_edit, "add create runbook"),
     Action("Invite user", "/people/new/", lambda viewer: may(viewer, ADMINISTER), "add new create people"),
     Action("Add service", "/services/new/", may_manage_services, "new create"),
@@ -40,7 +43,7 @@ def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[Se
     """Find the actions that the viewer may perform."""
     return [
         SearchResult(action.title, action.url)
-        for action in ACTIONS
+        for action in (ACTIONS if query.terms else MAIN_ACTIONS)
         if query.matches_text(f"{action.title} {action.keywords}") and action.permission_check(viewer)
     ][:limit]
 

@@ -34,7 +34,7 @@ def search_services(viewer: Principal, query: SearchQuery, limit: int) -> list[S
             id=str(service.pk),
             title=service.name,
             url=reverse("deployments:service", args=[service.slug]),
-            detail=service.slug,
+            detail="" if service.slug == service.name.lower() else service.slug,
         )
         for service in query.search_by_name(Service.objects.visible_to(viewer), "slug")[:limit]
     ]

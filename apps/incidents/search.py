@@ -23,7 +23,7 @@ def filter_by_query(incidents: IncidentQuerySet, viewer: Principal, query: Searc
     """Match the reference, title, service name and, where the viewer has internal access, the summary."""
     if not query.text:
         return incidents
-    prefix, number = query.reference or ("", None)
+    prefix, number = query.reference or ("", 0)
     if prefix == "inc":
         return incidents.filter(number=number)
     visibility = get_internal_visibility(viewer)

@@ -39,7 +39,7 @@ def search_rollbacks(viewer: Principal, query: SearchQuery, limit: int) -> list[
 
 
 def _build_condition(query: SearchQuery) -> Q:
-    prefix, number = query.reference or ("", None)
+    prefix, number = query.reference or ("", 0)
     if prefix:
         return Q(number=number) if prefix == "rb" else Q(incident__number=number)
     versions = ("target__version", "previous__version") if query.has_version else ()  # two more joins

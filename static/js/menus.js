@@ -1,5 +1,9 @@
 // Menus are <details> elements. An outside click or Escape closes them; Escape also restores focus.
 {
+  // On a phone, the section's current tab may be beyond the edge of the screen.
+  const currentTab = document.querySelector(".content > .tabs [aria-current]");
+  if (currentTab) currentTab.parentElement.scrollLeft = currentTab.offsetLeft + (currentTab.offsetWidth - innerWidth) / 2;
+
   const getOpenMenus = () => document.querySelectorAll("details.menu[open]");
   document.addEventListener("click", (event) => {
     for (const menu of getOpenMenus()) if (!event.composedPath().includes(menu)) menu.open = false;

@@ -22,8 +22,9 @@ def test_palette_works_by_keyboard_and_drops_superseded_searches(settings: Any, 
         page.keyboard.press("Control+k")
         expect(search_box).to_be_focused()
         expect(page.get_by_role("option").first).to_have_attribute("aria-selected", "true")
-        page.keyboard.press("ArrowDown")
-        expect(search_box).to_have_attribute("aria-activedescendant", "palette-action-2")
+        for key in ("ArrowDown", "ArrowDown", "ArrowDown", "ArrowUp"):  # past the two actions
+            page.keyboard.press(key)
+        expect(search_box).to_have_attribute("aria-activedescendant", "palette-page-1")
         assert list_accessibility_issues(page) == []
 
         held_requests: list[Route] = []
