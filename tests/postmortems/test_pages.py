@@ -16,10 +16,10 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     assert url in browser.get(incident.get_absolute_url()).content.decode()
     assert "Start post-mortem" in browser.get(url).content.decode()
     # Ian drafts and edits it.
-    assert browser.post(f"{url}new/").url == f"{url}words/"
-    form = browser.get(f"{url}words/").context["form"]
+    assert browser.post(f"{url}new/").url == f"{url}edit/"
+    form = browser.get(f"{url}edit/").context["form"]
     form_data = {name: form[name].value() for name in form.fields}
-    browser.post(f"{url}words/", {**form_data, "causes": "## Why\n\n- The key <b>was</b> changed"})
+    browser.post(f"{url}edit/", {**form_data, "causes": "## Why\n\n- The key <b>was</b> changed"})
     html = browser.get(url).content.decode()
     assert "The key &lt;b&gt;was&lt;/b&gt; changed" in html
     assert "You cannot review your own revision" in html
@@ -37,16 +37,16 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
 def test_conflicting_edit_shows_both_versions(browser_for, incident, ian, tom):
     url = f"{incident.get_absolute_url()}postmortem/"
     browser_for(ian).post(f"{url}new/")
-    browser_for(tom).post(f"{url}words/", {"based_on": 1, "causes": "Nobody looked"})
+    browser_for(tom).post(f"{url}edit/", {"based_on": 1, "causes": "Nobody looked"})
     browser = browser_for(ian)
-    conflict = browser.post(f"{url}words/", {"based_on": 1, "causes": "The key was changed"})
+    conflict = browser.post(f"{url}edit/", {"based_on": 1, "causes": "The key was changed"})
     html = conflict.content.decode()
     assert conflict.status_code == 422
     assert "Nobody looked" in html
     assert "The key was changed" in html
     # The form now refers to Tom's revision, so resubmitting it succeeds.
     retry_data = {name: conflict.context["form"][name].value() for name in ("based_on", "causes")}
-    browser.post(f"{url}words/", retry_data)
+    browser.post(f"{url}edit/", retry_data)
     assert Postmortem.objects.get().latest_revision.causes == "The key was changed"
 
 
