@@ -120,6 +120,11 @@ def retry_later_outcome(message: str, response: Response, default_delay: float |
     )
 
 
+def continue_later_outcome(message: str, response: Response, default_delay: float) -> Outcome:
+    """Return the outcome for an accepted request that does part of the work. The next attempt continues it."""
+    return replace(retry_later_outcome(message, response, default_delay), partial=True)
+
+
 def ambiguous_outcome(message: str, response: Response) -> Outcome:
     """Return the outcome for a response that does not show whether anything changed."""
     return Outcome(
@@ -163,11 +168,13 @@ def _classify_status(response: Response, operation: str, error_text: str, unchan
 
 
 def get_cause(outcome: Outcome) -> ErrorCause | None:
-    """Return why a call did not succeed, or None if it did. Infers the cause if the adapter gave none."""
+    """Return why a call did not succeed, or None if there was no error. Infers the cause if the adapter gave none."""
     if outcome.kind is OutcomeKind.SUCCEEDED:
         return None
     if outcome.cause:
         return outcome.cause
+    if outcome.kind is OutcomeKind.RETRY_LATER and outcome.partial and 200 <= (outcome.status or 0) < 300:
+        return None  # see `continue_later_outcome`
     if outcome.kind is OutcomeKind.NOT_SENT:
         return ErrorCause(ErrorCategory.UNREACHABLE)
     if outcome.kind is OutcomeKind.AMBIGUOUS:

@@ -13,6 +13,7 @@ from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     AttemptContext,
     ConnectionConfig,
+    ErrorCategory,
     Observation,
     ObservedState,
     Outcome,
@@ -20,6 +21,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     VerificationStatus,
 )
+from rollback_portal.sdk.outcomes import get_cause
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from tests.providers.cast import (
     ACTION_CASES,
@@ -150,6 +152,40 @@ def test_preflight_passes_without_side_effects(
     assert [finding for finding in findings if finding.level == "error"] == []
     assert findings
     assert simulators.journal(action_case.slug) == []
+
+
+@every_action
+def test_expired_credentials_are_reported_as_structured_cause(
+    action_case: ActionCase,
+    adapter: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+) -> None:
+    simulators.inject_fault("status", slug=action_case.slug, status=401, reads=None, times=999)
+    causes = [get_cause(adapter.apply(access, action_case.call, attempt_context))]
+    verification = adapter.verify(access, action_case.call, attempt_context)
+    if verification.proof is not VerificationStatus.SATISFIED:  # some providers' confirmation is the only evidence
+        causes.append(verification.cause)
+        if action_case.observable:
+            causes.append(adapter.observe(access, action_case.call, attempt_context).cause)
+    assert {cause and cause.category for cause in causes} == {ErrorCategory.CREDENTIALS}
+
+
+@every_action
+def test_rejection_after_a_change_is_reported_as_partial(
+    action_case: ActionCase,
+    adapter: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+) -> None:
+    effect_count = len(simulators.effects(action_case.slug))
+    simulators.inject_fault("status", slug=action_case.slug, status=403, skip=1, times=999)
+    outcome = adapter.apply(access, action_case.call, attempt_context)
+    has_effect = len(simulators.effects(action_case.slug)) > effect_count
+    assert outcome.kind is OutcomeKind.SUCCEEDED or outcome.partial or not has_effect
+    assert not (outcome.partial and "Nothing was changed" in outcome.message)
 
 
 NO_EFFECT_FAULTS = [

@@ -150,7 +150,7 @@ def test_permit_revoked_before_publish_leaves_site_unchanged(
 ) -> None:
     permits = iter([True, False])  # allow saving the draft, deny publishing it
     outcome = vercel.apply(access, MAINTENANCE_ON, replace(attempt_context, permit=lambda: next(permits)))
-    assert outcome.kind is OutcomeKind.NOT_SENT
+    assert (outcome.kind, outcome.partial) == (OutcomeKind.RETRY_LATER, True)
     assert visit_site(simulators, "/share/errors").status == 200
 
 

@@ -20,6 +20,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.partial_changes import mark_partial
 
 FREEZE_RULES = ("update", "deletion", "non_fast_forward")
 
@@ -79,10 +80,10 @@ def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: Attemp
     rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
     if not rulesets:
         return outcomes.already_applied(f"{branch} has no freeze created by the portal.", {})
-    for ruleset in rulesets:
+    for index, ruleset in enumerate(rulesets):
         outcome = _delete_ruleset(access, attempt, branch, dig(ruleset, "id"))
         if outcome.kind is not OutcomeKind.SUCCEEDED:
-            break
+            return mark_partial(outcome, "Only some of the freeze rulesets were deleted.") if index else outcome
     return outcome
 
 

@@ -18,6 +18,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.sdk.shared.partial_changes import continue_after_change
 
 BACKUP_BRANCH_PREFIX = "kept-by-rollback-portal"
 
@@ -141,7 +142,10 @@ def _create_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: 
     new_commit = response.json()
     if not isinstance(sha := dig(new_commit, "sha"), str) or dig(new_commit, "tree", "sha") != tree:
         return outcomes.unconfirmed(response, "the commit")
-    return _create_branch(access, attempt, branch, sha, f"{base} with the contents of {commit[:7]}")
+    return continue_after_change(
+        f"Commit {sha[:7]} was created but is not on any branch.",
+        lambda: _create_branch(access, attempt, branch, sha, f"{base} with the contents of {commit[:7]}"),
+    )
 
 
 def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:

@@ -26,6 +26,7 @@ from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
     ConnectionConfig,
+    ErrorCategory,
     Observation,
     ObservedState,
     Outcome,
@@ -93,7 +94,9 @@ def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: Atte
 def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[Any] | None:
     try:
         return frozenset(dig(run, "id") for run in list_dispatched_runs(access, call))
-    except AccessDeniedError:
+    except AccessDeniedError as error:
+        if error.cause and error.cause.category is ErrorCategory.CREDENTIALS:
+            raise
         return None  # the dispatch response reports the error or the run ID
 
 

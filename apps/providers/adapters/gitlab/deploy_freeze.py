@@ -25,6 +25,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.partial_changes import mark_partial
 
 # Covers the whole year in UTC, so it is active on any date until it is deleted.
 PORTAL_FREEZE_PERIOD = {"freeze_start": "0 0 1 1 *", "freeze_end": "59 23 31 12 *", "cron_timezone": "UTC"}
@@ -77,13 +78,14 @@ def _freeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: Att
 def _unfreeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Delete the portal's freeze period, including duplicates created by concurrent freezes."""
     outcome = outcomes.build_already_applied("Project deployments are not frozen by the portal.")
-    for period in read_prerequisite(partial(list_portal_periods, access)):
+    for index, period in enumerate(read_prerequisite(partial(list_portal_periods, access))):
         response = send_write(access, attempt, "DELETE", f"/freeze_periods/{dig(period, 'id')}")
         if response.status not in (204, 404):
             operation = "lift the deployment freeze"
             if response.ok:
                 return outcomes.build_unconfirmed(response, "confirmation that the freeze was lifted")
-            return outcomes.build_failure(access, response, operation)
+            failure = outcomes.build_failure(access, response, operation)
+            return mark_partial(failure, "Only some of the freeze periods were deleted.") if index else failure
         outcome = outcomes.build_success(response, "Lifted the deployment freeze in GitLab.")
     return outcome
 

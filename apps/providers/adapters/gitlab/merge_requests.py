@@ -9,12 +9,13 @@ Sources: GitLab's OpenAPI document (merge_requests, commits/{sha}/revert), gitla
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from functools import partial
 from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import branches, outcomes, refs
-from apps.providers.adapters.gitlab.client import extract_error_text, get_json, paginate, send_write
+from apps.providers.adapters.gitlab.client import get_json, paginate, send_write
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -27,9 +28,12 @@ from rollback_portal.sdk.contract import (
     ProviderError,
 )
 from rollback_portal.sdk.http_client import NotSentError, ResponseLostError
-from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.sdk.shared.partial_changes import continue_after_change
+
+REVERT_CONFLICT_STATUS = 400
 
 
 def get_merge_request(access: ConnectionConfig, number: int) -> Any:
@@ -114,8 +118,11 @@ def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
         f"Reverts {dig(original, 'references', 'full') or f'!{number}'}\n\n{escape_code_host_text(attempt.reason)}"
     )
     operation = f"open a merge request that reverts !{number}"
-    return _create_merge_request(
-        access, attempt, branch, target_branch, escape_code_host_text(title), description, operation
+    return continue_after_change(
+        f"Branch {branch} contains the revert commit.",
+        lambda: _create_merge_request(
+            access, attempt, branch, target_branch, escape_code_host_text(title), description, operation
+        ),
     )
 
 
@@ -131,22 +138,27 @@ def _prepare_revert_branch(
             return branch_outcome
     elif _is_revert_commit(read_prerequisite(partial(refs.get_commit, access, head_sha)), sha, number):
         return outcomes.build_already_applied(f"Branch {branch} already contains the revert commit.")
+    outcome = continue_after_change(
+        f"Branch {branch} was created.", lambda: _commit_revert(access, attempt, branch, sha)
+    )
+    if outcome.status != REVERT_CONFLICT_STATUS or outcome.cause is None:
+        return outcome
+    error_text, cleanup_note = outcome.cause.provider_message, _delete_branch(access, attempt, branch)
+    message = (
+        f"GitLab could not revert {sha[:7]}: “{error_text}”. Production was not changed.{cleanup_note} Revert the "
+        "commit manually, or use “restore_branch”."
+    )
+    return replace(outcome, message=message, needs_operator=True, partial=bool(cleanup_note))
+
+
+def _commit_revert(access: ConnectionConfig, attempt: AttemptContext, branch: str, sha: str) -> Outcome:
     path = f"/repository/commits/{sha}/revert"
     response = send_write(access, attempt, "POST", path, {"branch": branch})
     if response.ok and isinstance(dig(response.json(), "id"), str):
         return outcomes.build_success(response, f"Reverted {sha[:7]} on {branch}.")
-    if response.status != 400:
-        operation = f"revert {sha[:7]} on branch {branch}"
-        return (
-            outcomes.build_unconfirmed(response, "a commit")
-            if response.ok
-            else outcomes.build_failure(access, response, operation)
-        )
-    error_text, cleanup_note = extract_error_text(access, response), _delete_branch(access, attempt, branch)
-    message = f"GitLab could not revert {sha[:7]}: “{error_text}”. Production was not changed.{cleanup_note}"
-    return rejected_outcome(
-        f"{message} Revert the commit manually, or use “restore_branch”.", needs_operator=True, response=response
-    )
+    if response.ok:
+        return outcomes.build_unconfirmed(response, "a commit")
+    return outcomes.build_failure(access, response, f"revert {sha[:7]} on branch {branch}")
 
 
 def _is_revert_commit(commit: Any, sha: str, number: int) -> bool:

@@ -10,12 +10,14 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
+from functools import partial
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, outcomes
 from apps.providers.adapters.kubernetes.workloads import ROLLOUT, Workload
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.partial_changes import continue_after_change
 
 TEMPLATE_HASH_LABEL = "rollouts-pod-template-hash"
 EPHEMERAL_METADATA_ANNOTATION = "rollout.argoproj.io/ephemeral-metadata"  # canary or stable pod metadata
@@ -114,11 +116,10 @@ def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Wo
     if is_in_progress(rollout):
         status_updates["promoteFull"] = True
     message = f"Fully promoting {rollout.ref}, skipping the remaining steps."
-    return (
-        _patch_status(access, attempt, rollout, status_updates, message)
-        if status_updates
-        else Outcome(OutcomeKind.SUCCEEDED, message)
-    )
+    if not status_updates:
+        return Outcome(OutcomeKind.SUCCEEDED, message)
+    promote = partial(_patch_status, access, attempt, rollout, status_updates, message)
+    return continue_after_change(f"Resumed {rollout.ref}.", promote) if rollout.paused else promote()
 
 
 def get_original_template(replica_set: Any) -> Any:

@@ -180,7 +180,7 @@ def _deploy(
             )
             labels = helm_records.get_custom_labels(access, ref, target.number)
         except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"
-            return Outcome(OutcomeKind.REJECTED, str(error), retryable=True)
+            return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
         creation = helm_records.create_record(access, attempt, ref, record, labels)
         if creation.kind is not OutcomeKind.SUCCEEDED:
             return creation
@@ -190,14 +190,15 @@ def _deploy(
             helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failed.message}")
         status_changes = [(revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED]
         status_changes.append((number, DEPLOYED))
-        return failed or outcomes.run_in_sequence(
+        outcome = failed or outcomes.run_in_sequence(
             *(_build_status_update(access, attempt, ref, *change) for change in status_changes)
         )
+        return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)  # the new revision's record exists
     except (ResponseLostError, InvalidResponseError):
         raise
     except ProviderError as error:
         message = f"Release {ref.name} is only partly updated: {error} The next attempt continues from this point."
-        return Outcome(OutcomeKind.REJECTED, message, retryable=True)
+        return Outcome(OutcomeKind.REJECTED, message, retryable=True, cause=error.cause, partial=True)
 
 
 def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
@@ -287,7 +288,7 @@ def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperatio
             return Outcome(OutcomeKind.REJECTED, f"{stop_reason} Objects restored so far: {index}.", retryable=True)
         if failure := operation(resource):
             message = f"{failure.message} {index} of {len(operations)} objects were restored before the failure."
-            return Outcome(failure.kind, message, failure.status, failure.retry_after_seconds, failure.retryable)
+            return replace(failure, message=message)
         attempt.progress.report(f"{manifests.get_kind(resource)} {manifests.get_name(resource)}")
     return None
 

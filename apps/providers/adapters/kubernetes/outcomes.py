@@ -42,8 +42,11 @@ def run_in_sequence(*operations: Callable[[], Outcome | None]) -> Outcome:
         except NotSentError as error:
             if not completed:
                 raise
-            outcome = Outcome(OutcomeKind.REJECTED, str(error), retryable=True)
+            outcome = Outcome(
+                OutcomeKind.REJECTED, "The next request could not be sent.", retryable=True, cause=error.cause
+            )
         if outcome and outcome.kind is not OutcomeKind.SUCCEEDED:
-            return replace(outcome, message=" ".join([*(earlier.message for earlier in completed), outcome.message]))
+            message = " ".join([*(earlier.message for earlier in completed), outcome.message])
+            return replace(outcome, message=message, partial=outcome.partial or bool(completed))
         completed += [outcome] if outcome else []
     return replace(completed[-1], message=" ".join(earlier.message for earlier in completed))

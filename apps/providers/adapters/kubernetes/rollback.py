@@ -36,7 +36,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
     Verification,
 )
-from rollback_portal.sdk.outcomes import retry_later_outcome
+from rollback_portal.sdk.outcomes import continue_later_outcome
 
 RECONCILE_DELAY_SECONDS = 1.0  # a pod deleted sooner is recreated from the old template
 INVERSE_ACTIONS = {ROLLBACK.name: PROMOTE.name, PROMOTE.name: ROLLBACK.name}
@@ -154,13 +154,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             return outcomes.build_failure(access, response, f"set {workload.ref} to revision {target.reference}")
         message = f"{workload.ref} is set to revision {target.reference} ({describe_image(target, workload)})."
         if stale_pods.list_blocking_pods(access, workload, target):
-            return retry_later_outcome(
+            return continue_later_outcome(
                 f"{message} The rollout is blocked by a failing pod. The next attempt will delete the pod.",
                 response,
                 RECONCILE_DELAY_SECONDS,
             )
         if is_argo_rollout:
-            return retry_later_outcome(
+            return continue_later_outcome(
                 f"{message} Waiting for Argo Rollouts to pick up the change.", response, RECONCILE_DELAY_SECONDS
             )
         return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})

@@ -7,6 +7,7 @@ A StatefulSet waits for a broken pod to become ready before replacing it, even a
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -72,7 +73,7 @@ def delete_pods(access: ConnectionConfig, attempt: AttemptContext, workload: Wor
 
     Raises NotSentError or ResponseLostError.
     """
-    for pod in pods:
+    for index, pod in enumerate(pods):
         name, uid = dig(pod, "metadata", "name"), dig(pod, "metadata", "uid")
         path, delete_options = (
             f"{workload.ref.get_collection_path('pods', '/api/v1')}/{name}",
@@ -80,7 +81,7 @@ def delete_pods(access: ConnectionConfig, attempt: AttemptContext, workload: Wor
         )
         response = client.API.mutate(client.resolve_config(access), attempt, "DELETE", path, body=delete_options)
         if not response.ok and response.status != 404:
-            return outcomes.build_failure(access, response, f"delete pod {name}")
+            return replace(outcomes.build_failure(access, response, f"delete pod {name}"), partial=index > 0)
     names = ", ".join(str(dig(pod, "metadata", "name")) for pod in pods)
     return Outcome(OutcomeKind.SUCCEEDED, f"Terminating pods: {names or 'none'}.")
 

@@ -12,7 +12,7 @@ from apps.providers.adapters.neon import client, outcomes, progress
 from apps.providers.adapters.neon.client import API, Record
 from rollback_portal.sdk.capabilities.backups import Backup
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
-from rollback_portal.sdk.outcomes import dig, rejected_outcome, retry_later_outcome, sanitise_text
+from rollback_portal.sdk.outcomes import continue_later_outcome, dig, rejected_outcome, sanitise_text
 from rollback_portal.sdk.shared.database_restores import read_restore_prerequisite
 
 FINALIZE_DELAY_SECONDS = 2.0
@@ -40,7 +40,7 @@ def restore_snapshot(
     )
     # Report "retry later" on success, so that the next attempt finalises the restore.
     return (
-        retry_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
+        continue_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
         if outcome.kind is OutcomeKind.SUCCEEDED
         else outcome
     )

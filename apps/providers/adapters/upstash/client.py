@@ -11,13 +11,14 @@ from collections.abc import Iterator
 from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, require_credential
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ErrorCategory, ErrorCause, ProviderError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 SCAN_COUNT = 1000
 MAX_LOGGED_COMMAND_LENGTH = 60  # in the step log
 SYNC_TOKEN_HEADER = "upstash-sync-token"  # noqa: S105
+CATEGORY_BY_REDIS_ERROR = {"NOPERM": ErrorCategory.PERMISSION, "LIMIT EXCEEDED": ErrorCategory.QUOTA}
 _sync_tokens: dict[str, str] = {}  # base URL -> sync token from our last write
 
 API = ApiClient(
@@ -39,8 +40,17 @@ def run_read_command(access: ConnectionConfig, *command: str) -> Any:
     headers = {SYNC_TOKEN_HEADER: _sync_tokens[access.base_url]} if access.base_url in _sync_tokens else {}
     response = API.read(access, "", method="POST", body=list(command), shown=_format_for_log(command), headers=headers)
     if not response.ok or "result" not in (body := response.json()):
-        raise API.build_read_error(access, response, f"The result of {command[0]}")
+        error = API.build_read_error(access, response, f"The result of {command[0]}")
+        error_text = API.extract_error_text(access, response)
+        if category := get_error_category(error_text):
+            error.cause = ErrorCause(category, response.status, error_text)
+        raise error
     return body["result"]
+
+
+def get_error_category(error_text: str) -> ErrorCategory | None:
+    """Categorise a Redis error, whose HTTP status is always 400, by its error code."""
+    return next((category for code, category in CATEGORY_BY_REDIS_ERROR.items() if code in error_text.upper()), None)
 
 
 def run_write_command(access: ConnectionConfig, attempt: AttemptContext, *command: str) -> Response:

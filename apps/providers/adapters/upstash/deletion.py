@@ -4,19 +4,35 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 
-from apps.providers.adapters.upstash.client import API, ScanTimeoutError, run_write_command, scan_keys
+from apps.providers.adapters.upstash.client import (
+    API,
+    ScanTimeoutError,
+    get_error_category,
+    run_write_command,
+    scan_keys,
+)
 from rollback_portal.sdk.api_client import AccessDeniedError
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    ErrorCategory,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, Response, ResponseLostError
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
     ambiguous_outcome,
     classify_error_response,
     dig,
+    not_sent_outcome,
     rejected_outcome,
     response_lost_outcome,
 )
+from rollback_portal.sdk.shared.partial_changes import mark_partial
 
 CHUNK_SIZE = 500
 MAX_PASSES = 3
@@ -48,9 +64,9 @@ def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: 
             if not deleted_per_pass[-1]:
                 return _build_success_outcome(prefix, sum(deleted_per_pass))
     except _DeletionAbortedError as aborted:
-        return aborted.outcome
+        return _add_progress(aborted.outcome, prefix, sum(deleted_per_pass))
     except ResponseLostError as error:
-        return response_lost_outcome(error)
+        return _add_progress(response_lost_outcome(error), prefix, sum(deleted_per_pass))
     except ProviderError as error:
         return _build_interrupted_outcome(prefix, sum(deleted_per_pass), error)
     if deleted_per_pass[-1] < deleted_per_pass[0]:
@@ -58,7 +74,7 @@ def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: 
     text = (
         f"Upstash deleted keys with prefix “{prefix}”, but at least as many have reappeared. {UNKNOWN_EFFECT_MESSAGE}"
     )
-    return Outcome(OutcomeKind.AMBIGUOUS, text, evidence={"deleted": deleted_per_pass})
+    return Outcome(OutcomeKind.AMBIGUOUS, text, evidence={"deleted": deleted_per_pass}, partial=True)
 
 
 def flush_database(access: ConnectionConfig, attempt: AttemptContext) -> Outcome:
@@ -108,18 +124,19 @@ def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[s
 
 def _classify_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
     error_text = API.extract_error_text(access, response)
-    if response.status == 400 and "NOPERM" in error_text.upper():
+    category = get_error_category(error_text)
+    if category is ErrorCategory.PERMISSION:
         text = (
             f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Use the standard "
             "REST token."
         )
-        return rejected_outcome(text, response=response)
-    if "LIMIT EXCEEDED" in error_text.upper():
+        return rejected_outcome(text, response=response, error_text=error_text, category=category)
+    if category is ErrorCategory.QUOTA:
         text = (
             f"Upstash rejected the request to {operation}: “{error_text}”. Nothing was changed. Increase your "
             "plan's limit."
         )
-        return rejected_outcome(text, needs_operator=True, response=response)
+        return rejected_outcome(text, needs_operator=True, response=response, error_text=error_text, category=category)
     return classify_error_response(response, operation, error_text)
 
 
@@ -128,12 +145,22 @@ def _build_success_outcome(prefix: str, count: int) -> Outcome:
     return Outcome(OutcomeKind.SUCCEEDED, text, evidence={"deleted": count})
 
 
+def _add_progress(outcome: Outcome, prefix: str, count: int) -> Outcome:
+    """Report a failure as a partial change if keys were deleted before it."""
+    if not count:
+        return outcome
+    outcome = replace(outcome, evidence={"deleted": count})
+    return mark_partial(outcome, f"Deletion stopped after {count} keys with prefix “{prefix}”.")
+
+
 def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
     """Return the outcome of a deletion that stopped between requests, which is safe to resume."""
     if not count and isinstance(error, AccessDeniedError):
-        return rejected_outcome(f"{error} No keys were deleted.")
+        return Outcome(OutcomeKind.REJECTED, f"{error} No keys were deleted.", cause=error.cause)
     if not count:
         kind = OutcomeKind.NOT_SENT if isinstance(error, NotSentError) else OutcomeKind.RETRY_LATER
-        return Outcome(kind, f"{error} No keys were deleted.", retryable=True)
-    text = f"Deletion stopped after {count} keys with prefix “{prefix}”: {error} The remaining keys were not deleted."
-    return Outcome(OutcomeKind.RETRY_LATER, text, retryable=True, evidence={"deleted": count})
+        return Outcome(kind, f"{error} No keys were deleted.", retryable=True, cause=error.cause)
+    if isinstance(error, NotSentError):
+        return _add_progress(not_sent_outcome(error), prefix, count)
+    outcome = Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True, cause=error.cause, partial=True)
+    return _add_progress(outcome, prefix, count)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -29,6 +28,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome
+from rollback_portal.sdk.shared.partial_changes import continue_after_change
 
 RULE_NAME = "Maintenance (rollback portal)"
 DEFAULT_PAGE = "/maintenance.html"
@@ -103,7 +103,10 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         if isinstance(stage_result, Outcome):
             return stage_result
         draft_id = stage_result
-    return _publish_draft(access, attempt, draft_id, target_page)
+    return continue_after_change(
+        "The rule is saved as a draft and does not affect visitors until it is published.",
+        lambda: _publish_draft(access, attempt, draft_id, target_page),
+    )
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -197,10 +200,7 @@ def _publish_draft(access: ConnectionConfig, attempt: AttemptContext, draft_id: 
     body = {"id": draft_id, "action": "promote"}
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
     if not response.ok:
-        outcome = outcomes.classify_error(access, response, "publish the maintenance rule")
-        text = "The rule is saved as a draft and does not affect visitors until it is published."
-        # The draft was staged, so the standard "nothing changed" sentence would be wrong.
-        return replace(outcome, message=f"{outcome.message.replace(' Nothing was changed.', '')} {text}")
+        return outcomes.classify_error(access, response, "publish the maintenance rule")
     if not isinstance(dig(response.json(), "version"), dict):
         return ambiguous_outcome(
             f"Vercel returned {response.status} without the published version. {UNKNOWN_EFFECT_MESSAGE}",

@@ -21,7 +21,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
 )
-from rollback_portal.sdk.outcomes import retry_later_outcome
+from rollback_portal.sdk.outcomes import continue_later_outcome
 
 STAGE_START_WAIT_SECONDS = 2.0
 MAX_REASON_LENGTH = 250  # Vercel's limit for the rollback description
@@ -117,7 +117,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     if not has_stages or response.status != 201:
         return outcome
     text = f"{outcome.message} This starts a rolling release, which the next attempt completes."
-    return retry_later_outcome(text, response, STAGE_START_WAIT_SECONDS)
+    return continue_later_outcome(text, response, STAGE_START_WAIT_SECONDS)
 
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:

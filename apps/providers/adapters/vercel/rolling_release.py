@@ -19,7 +19,7 @@ def fetch_active(access: ConnectionConfig) -> Any:
     response = client.API.read(access, path, {"state": "ACTIVE", **client.get_team_query(access)})
     if not response.ok:
         error = client.API.build_read_error(access, response, "The rolling release status")
-        if isinstance(error, AccessDeniedError):
+        if isinstance(error, AccessDeniedError) and response.status != 401:  # an invalid token proves nothing
             return None
         raise error
     release = dig(response.json(), "rollingRelease")

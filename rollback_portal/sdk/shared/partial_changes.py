@@ -1,0 +1,44 @@
+"""Outcomes for actions that send several requests, where a later one can fail after an earlier one took effect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, ResponseLostError
+from rollback_portal.sdk.outcomes import get_cause, not_sent_outcome, response_lost_outcome
+from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
+
+
+def mark_partial(outcome: Outcome, completed: str) -> Outcome:
+    """Return a failed outcome as a partial change. `completed` is a sentence that states what was changed.
+
+    The message of a rejection says that nothing was changed, so it is rebuilt from the cause.
+    """
+    cause = get_cause(outcome)
+    if cause is None:
+        return outcome
+    kind, failure = outcome.kind, outcome.message
+    if kind is OutcomeKind.NOT_SENT:
+        kind, failure = OutcomeKind.RETRY_LATER, "The next request could not be sent."
+    elif kind is not OutcomeKind.AMBIGUOUS and not outcome.partial:
+        status = f" ({cause.status})" if cause.status else ""
+        quote = f": “{cause.provider_message}”" if cause.provider_message else ""
+        failure = f"The next request was rejected{status}{quote}."
+    return replace(outcome, kind=kind, message=f"{completed} {failure}", cause=cause, partial=True)
+
+
+def continue_after_change(completed: str, send: Callable[[], Outcome]) -> Outcome:
+    """Call `send`, which follows a request that took effect. Any failure is returned as a partial change."""
+    try:
+        outcome = send()
+    except NotSentError as error:
+        outcome = not_sent_outcome(error)
+    except PrerequisiteReadError as error:
+        outcome = Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True)
+    except (ResponseLostError, InvalidResponseError) as error:
+        outcome = response_lost_outcome(error)
+    except ProviderError as error:
+        outcome = Outcome(OutcomeKind.REJECTED, str(error), cause=error.cause, partial=True)
+    return mark_partial(outcome, completed)
