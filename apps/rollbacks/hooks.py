@@ -25,6 +25,7 @@ from apps.incidents.models import Incident
 from apps.incidents.next_step import DueItem, NextStep, RecoveryForecast
 from apps.playbooks import library, upkeep
 from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
@@ -159,11 +160,15 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
 
 
 def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
-    """Link to the plan's fallback playbook if there is one, otherwise to the failed run."""
-    fallback = None
+    """Suggest the same playbook again, or the fallback if that is called for. Otherwise link to the failed run."""
+    action = "View run"
     if person and may_propose(person, rollback.environment):
-        fallback = find_fallback(rollback, load_plan(rollback), rollback.steps.all())
-    url, action = (fallback.url, f"Propose {fallback.name}") if fallback else (url, "View run")
+        plan = load_plan(rollback)
+        fallback = find_fallback(rollback, plan, rollback.steps.all())
+        if fallback and fallback.is_recommended:
+            url, action = fallback.url, f"Propose {fallback.name}"
+        elif reproposal := find_reproposal(rollback, plan):
+            url, action = reproposal.url, "Propose again"
     return NextStep("Rollback failed", rollback.reason, "failed", "rollback", url, action)
 
 

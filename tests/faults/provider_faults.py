@@ -14,6 +14,7 @@ WRITE_FAULT_WEIGHTS: dict[str, int] = {
 }  # fmt: skip
 READ_FAULT_WEIGHTS: dict[str, int] = {"status": 4, "reset_before": 3, "html": 1, "truncate": 1, "hang_before": 1}
 ERROR_STATUSES = (429, 500, 502, 503)
+DENIAL_STATUSES = (401, 403)  # must stop the run for an operator, never fail it
 POST_EFFECT_STATUSES = (500, 502, 504)
 # Each provider's settle time as declared by its actions; delay plus staleness must stay below it.
 SETTLE_SECONDS = {"vercel": 3.0, "launchdarkly": 1.0, "slack": 2.0, "pagerduty": 2.0, "http": 2.0}
@@ -54,7 +55,7 @@ def _build_write_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
     fault = {"kind": kind, "slug": slug, "mark": MARKS.get(slug, "{slot}").replace("{slot}", slot.name)}
     if kind in {"status", "status_after"}:
         # No provider returns 429 or 503 after an effect: both are documented as "nothing was done".
-        fault["status"] = rng.choice(ERROR_STATUSES if kind == "status" else POST_EFFECT_STATUSES)
+        fault["status"] = rng.choice((*ERROR_STATUSES, *DENIAL_STATUSES) if kind == "status" else POST_EFFECT_STATUSES)
         if fault["status"] == 429:
             fault["retry_after"] = rng.choice(("1", "2", "0"))
     if kind in {"hang_before", "hang_after"}:
@@ -70,7 +71,7 @@ def _build_read_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
     kind = rng.choices(list(READ_FAULT_WEIGHTS), list(READ_FAULT_WEIGHTS.values()))[0]
     fault: dict[str, Any] = {"kind": kind, "slug": rng.choice(PROVIDERS[:4]), "mark": slot.name, "reads": True}
     if kind == "status":
-        fault["status"] = rng.choice(ERROR_STATUSES[1:])
+        fault["status"] = rng.choice((*ERROR_STATUSES[1:], *DENIAL_STATUSES))
     if kind == "hang_before":
         fault["seconds"] = round(rng.uniform(0.3, 2.0), 2)
     return fault | {"times": rng.randint(1, 4)}

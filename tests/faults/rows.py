@@ -99,6 +99,7 @@ class Attempt:
     needs_operator: bool
     transaction: int
     late: tuple[str, ...] = ()
+    status: int | None = None
 
 
 @dataclass(frozen=True)

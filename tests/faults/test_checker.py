@@ -109,6 +109,16 @@ VIOLATING_CASES: list[tuple[str, str, Mutation]] = [
         "applied step listed as not completed",
         change_run(state="failed", reason="Failed. Completed: step 1. Not completed: step 2."),
     ),
+    (
+        "V7",
+        "failure after a denied request",
+        compose(
+            change_run(state="failed", reason="Failed. Completed: step 1. Not completed: step 2."),
+            change_evidence(steps=[build_step(1, 12), build_step(2, 14, state="failed")]),
+            change_entry(2, effects=(), status=401),
+            change_attempt(2, state="rejected", status=401),
+        ),
+    ),
     ("V7", "failure without a step summary", change_run(state="failed", reason="Failed.")),
     ("V7", "undo reported but never sent", add_events((14.05, "rollback.step_put_back", {"position": 2}))),
     ("V8", "no progress for a minute", change_run(state="running", finished_at=None)),

@@ -47,7 +47,7 @@ def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> Run
 
 
 @pytest.mark.parametrize(
-    ("view", "decision"),
+    ("snapshot", "decision"),
     [
         (make_run(make_step(state="pending")), BeginStep(1)),
         (make_run(make_step()), Send(1, "")),

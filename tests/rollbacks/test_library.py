@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -43,6 +44,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import InvalidInputError
 from tests.playbooks.conftest import api_client_for
 from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version
 from tests.rollbacks.time_travel import backdate_run
@@ -291,6 +293,16 @@ def test_demo_drill_starts_after_restart(world: Simulators, staging: Environment
     assert flags.get().base_url == f"{world.get_url('http')}.staging"
     leader = get_role_holder(staging.organisation, "incident-commander")
     drills.cancel(start_chaos_drill(staging, leader), by=leader, reason="Only the start is tested")
+
+
+def test_mistyped_migration_is_rejected_while_planning(
+    environment_factory: Callable[[PlaybookCase], Environment],
+) -> None:
+    case = next(case for case in PLAYBOOK_CASES if case.playbook == "pulse-database-rollback")
+    case = replace(case, variant="mistyped", inputs={"migration": "20250181_split_view"})
+    with pytest.raises(InvalidInputError, match="20250181_split_view") as rejection:
+        propose(case, environment_factory(case))
+    assert rejection.value.code == "precondition_failed"
 
 
 def test_every_built_in_playbook_has_a_case() -> None:

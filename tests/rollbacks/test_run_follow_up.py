@@ -84,7 +84,7 @@ def test_page_and_api_offer_fallback_playbook_after_failure(
     assert (fallback["playbook"], fallback["because"]) == ("disaster-recovery", reason)
     browser = sign_in(scenario.rae)
     assert "Propose Disaster recovery" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Propose Disaster recovery" in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    assert not fallback["recommended"], "one rejected request does not call for the fallback"
     # The proposal form is prefilled with the failed run's inputs and its failure reason.
     form = browser.get(fallback["html_url"]).context
     assert (form["incident"], form["selected_playbook"][0].slug) == (scenario.incident, "disaster-recovery")

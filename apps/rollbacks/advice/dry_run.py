@@ -9,7 +9,6 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from django.core.exceptions import ObjectDoesNotExist
 from django.db import connections
 
 from apps.accounts.models import Person
@@ -25,15 +24,12 @@ from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.providers.connections.allowed_queries import get_query_denial_reason
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.providers.connections.manual_checks import record_check_request
-from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.builder import ProposalInput, build_plan
 from apps.rollbacks.planning.formatting import build_plan_row, get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, StepSpec, parse_plan
+from apps.rollbacks.planning.preconditions import prepare_provider_check
 from apps.rollbacks.progress.steps import replace_references
 from apps.rollbacks.proposals import validate_inputs
 from apps.rollbacks.verification.provider_checks import is_provider_check
@@ -109,7 +105,7 @@ def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
             incident, incident.environment, target, previous, revision, definition, inputs, by, new_id()
         )
         proposal_input = replace(proposal_input, is_dry_run=revision.pk != revision.playbook.published_id)
-        draft = build_plan(proposal_input)
+        draft = build_plan(proposal_input, check_preconditions=False)  # the inputs are samples
     except InvalidInputError as error:
         return DryRun(incident, previous, error=error.message, actual_run=actual_run)
     role_labels = get_role_names(incident.organisation_id)
@@ -257,29 +253,12 @@ def _predict_url_check(environment: Environment, check: CheckSpec) -> StepPredic
 def _prepare_provider_check(
     environment: Environment, planned_step: PlannedStep, proposal_input: ProposalInput
 ) -> Callable[[], StepPrediction]:
-    """Load the connection in the calling thread, which may use the database, and return the check as a callable."""
-    if proposal_input.is_dry_run and (
-        reason := get_query_denial_reason(
-            environment, planned_step.provider, planned_step.check_call, by=proposal_input.requester
-        )
-    ):
-        return partial(_predict_check, None, reason)
-    try:
-        access = planned_step.get_read_access(environment)
-    except ObjectDoesNotExist:
-        return partial(_predict_check, None, f"The {get_executor_name(planned_step.spec)} connection no longer exists.")
-    except (DecryptionError, EncryptionKeysError) as error:
-        return partial(_predict_check, None, str(error))
-    if planned_step.provider.questions(planned_step.check_call):
-        connection = Connection.objects.get(
-            pk=planned_step.spec["connection"]["id"], organisation_id=environment.organisation_id
-        )
-        record_check_request(
-            connection, by=proposal_input.requester, provider=planned_step.provider, call=planned_step.check_call
-        )
+    check = prepare_provider_check(
+        environment, planned_step, by=proposal_input.requester, restrict_queries=proposal_input.is_dry_run
+    )
 
     def run_provider_check() -> StepPrediction:
-        check_result = planned_step.provider.examine(access, planned_step.check_call)
+        check_result = check()
         return _predict_check(check_result.holds, check_result.message)
 
     return run_provider_check

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode
@@ -10,8 +10,12 @@ from urllib.parse import urlencode
 from django.conf import settings
 from django.urls import reverse
 
+from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.playbooks.definition.vocabulary import RollbackScope
 from apps.playbooks.library import get_available, get_definition
 from apps.playbooks.models import Playbook
+from apps.rollbacks.advice.reproposal import format_input
+from apps.rollbacks.causes import is_fixable
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
@@ -23,18 +27,26 @@ MAX_URL_INPUT_LENGTH = 500  # characters per input
 
 @dataclass(frozen=True)
 class Fallback:
-    """The fallback playbook named by the approved plan. `url` opens a proposal prefilled from this run."""
+    """The fallback playbook named by the approved plan. `url` opens a proposal prefilled from this run.
+
+    `is_recommended` is True if it is a better next step than proposing the same playbook again.
+    """
 
     slug: str
     name: str
     reason: str
     url: str
+    is_recommended: bool
 
 
 def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step]) -> Fallback | None:
-    """Return the plan's fallback playbook for this failure, or None. One query, or none if nothing failed."""
+    """Return the plan's fallback playbook for this failure, or None. Runs no query if nothing failed."""
     failed_steps = [
-        step for step in steps if step.state in FAILED_STEP_STATES and not _awaits_new_credentials(rollback, step)
+        step
+        for step in steps
+        if step.state in FAILED_STEP_STATES
+        and not is_fixable(step.cause)
+        and not _awaits_new_credentials(rollback, step)
     ]
     fallback_slugs = {spec["position"]: spec.get("if_it_fails", "") for spec in plan["steps"]}
     step = next((step for step in failed_steps if fallback_slugs[step.position]), None)
@@ -49,10 +61,16 @@ def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step])
     if playbook is None:
         return None
     reason = f"Step {step.position} failed" if step else "This run failed"
-    return Fallback(slug, playbook.name, reason, _build_proposal_url(rollback, playbook))
+    return Fallback(
+        slug,
+        playbook.name,
+        reason,
+        _build_proposal_url(rollback, playbook),
+        _is_called_for(rollback, playbook, failed_steps),
+    )
 
 
-def as_json(fallback: Fallback | None) -> dict[str, str] | None:
+def as_json(fallback: Fallback | None) -> dict[str, Any] | None:
     """Serialize the fallback for the API."""
     if fallback is None:
         return None
@@ -60,6 +78,7 @@ def as_json(fallback: Fallback | None) -> dict[str, str] | None:
         "playbook": fallback.slug,
         "name": fallback.name,
         "because": fallback.reason,
+        "recommended": fallback.is_recommended,
         "html_url": settings.BASE_URL + fallback.url,
     }
 
@@ -67,7 +86,7 @@ def as_json(fallback: Fallback | None) -> dict[str, str] | None:
 def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
     """Return the proposal URL, prefilled with the incident, inputs of the same name and the reason."""
     assert playbook.published is not None
-    run_inputs = {name: _format_input(value) for name, value in rollback.inputs.items()}
+    run_inputs = {name: format_input(value) for name, value in rollback.inputs.items()}
     prefill = {"reason": rollback.reason[:MAX_URL_INPUT_LENGTH], **run_inputs}
     input_names = {input_spec.name for input_spec in get_definition(playbook.published).inputs}
     input_params = {
@@ -79,8 +98,24 @@ def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
     return f"{reverse('rollbacks:new')}?{urlencode({**base_params, **input_params})}"
 
 
-def _format_input(value: Any) -> str:
-    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
+def _is_called_for(rollback: Rollback, playbook: Playbook, failed_steps: Sequence[Step]) -> bool:
+    """Return True if proposing the same playbook again is unlikely to help.
+
+    That is so if its changes were made and did not work. A rejected request says nothing about the approach, so then
+    the playbook must have failed before, and the fallback must not touch data.
+    """
+    steps = [step for step in failed_steps if step.on_failure != "continue"]
+    was_tried = rollback.steps.filter(applied_at__isnull=False).exclude(role__in=MESSAGE_ROLES).exists()
+    if any(step.cause is None and (step.applied_at or (step.kind == "check" and was_tried)) for step in steps):
+        return True
+    assert playbook.published is not None
+    recovery = get_definition(playbook.published).recovery
+    if recovery is None or recovery.reach == RollbackScope.DATA:
+        return False
+    same_playbook = Rollback.objects.filter(
+        incident_id=rollback.incident_id, revision__playbook_id=rollback.revision.playbook_id
+    )
+    return same_playbook.filter(state="failed").exclude(pk=rollback.pk).exists()
 
 
 def _awaits_new_credentials(rollback: Rollback, step: Step) -> bool:

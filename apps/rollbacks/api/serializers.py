@@ -20,6 +20,7 @@ from apps.deployments.models import Deployment
 from apps.rollbacks import effects
 from apps.rollbacks.advice.fallback_playbook import as_json as fallback_as_json
 from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.causes import find_run_cause
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
@@ -81,6 +82,7 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "on_now": [toggle.as_json() for toggle in list_active_toggles(rollback, plan, steps)],
         "waits_for": get_uninterruptible_notice(steps, plan),
         "ahead": queue_blocker.as_json() if (queue_blocker := find_run_ahead(rollback, timezone.now())) else None,
+        "propose_again": reproposal.as_json() if (reproposal := find_reproposal(rollback, plan)) else None,
         "go_on_with": fallback_as_json(find_fallback(rollback, plan, steps)),
         "standing": effects.as_json(effects.summarise_effects(steps)),
         "changes": [change.as_json() for change in get_changes(steps, plan)],

@@ -32,6 +32,7 @@ from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, PlanHeader, StepSpec
+from apps.rollbacks.planning.preconditions import evaluate_preconditions
 from apps.rollbacks.planning.production_reach import (
     explain_production_impact,
     get_production_roles,
@@ -96,7 +97,7 @@ class PlanDraft:
     observations: Mapping[int, Sequence[tuple[str, Observation]]] = field(default_factory=dict)
 
 
-def build_plan(proposal_input: ProposalInput) -> PlanDraft:
+def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = True) -> PlanDraft:
     """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
     migrations_since = (
         list_migrations_since(proposal_input.target, proposal_input.previous)
@@ -114,7 +115,7 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
         plan_step(environment, step, position, values, readings)
         for position, step in enumerate(proposal_input.definition.steps, start=1)
     ]
-    findings = _check_providers(proposal_input, steps, readings)
+    findings = _check_providers(proposal_input, steps, readings, check_preconditions=check_preconditions)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     for warning in skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic):
         findings.append({"level": "warning", "text": warning})
@@ -157,7 +158,11 @@ def build_plan(proposal_input: ProposalInput) -> PlanDraft:
 
 
 def _check_providers(
-    proposal_input: ProposalInput, steps: Sequence[StepSpec], readings: Sequence[PartReading]
+    proposal_input: ProposalInput,
+    steps: Sequence[StepSpec],
+    readings: Sequence[PartReading],
+    *,
+    check_preconditions: bool,
 ) -> list[Mapping[str, str]]:
     """Check the target, fill in `readings` from the providers and return the findings. Raises if a step cannot run."""
     environment, target, kind = proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind)
@@ -169,9 +174,11 @@ def _check_providers(
     else:
         require_available_target(environment, target, kind, steps)
     target_warnings = list_target_warnings(environment, target, kind, proposal_input.reason)
-    findings: list[Mapping[str, str]] = [*target_warnings, *observe_all(readings)]
+    checked_steps = steps if check_preconditions else ()
+    with evaluate_preconditions(environment, checked_steps, by=proposal_input.requester) as precondition_findings:
+        observation_findings = observe_all(readings)
     _require_feasible(readings)
-    return findings
+    return [*target_warnings, *precondition_findings, *observation_findings]
 
 
 def _group_observations(readings: Sequence[PartReading]) -> dict[int, list[tuple[str, Observation]]]:

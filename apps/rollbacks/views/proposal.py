@@ -29,6 +29,7 @@ from apps.playbooks.definition.playbook import Definition, Input, Step
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.models import Playbook
 from apps.rollbacks import proposals
+from apps.rollbacks.advice import reproposal
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import backup_choices
@@ -50,6 +51,7 @@ from apps.rollbacks.planning.schema_compatibility import (
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views.playbook_picker import PlaybookForm
+from apps.rollbacks.views.viewer_context import get_rollback_or_404
 from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 
 
@@ -58,6 +60,8 @@ def new_rollback(request: Request) -> HttpResponse:
     """The proposal form. Selecting a playbook reloads it with that playbook's inputs."""
     incident = _get_incident(request)
     may_propose(request.person, incident.environment).raise_if_denied()
+    if "again" in request.GET:
+        _prefill_from_run(request, incident)
     kind = request.GET.get("kind") or request.POST.get("kind") or "rollback"
     playbooks = list_available(incident, kind)
     requested_slug = request.POST.get("playbook") or request.GET.get("playbook") or ""
@@ -103,6 +107,19 @@ def _get_incident(request: Request) -> Incident:
     return incident
 
 
+def _prefill_from_run(request: Request, incident: Incident) -> None:
+    """Add the values of the earlier run named by `again` to the query parameters, which prefill the form."""
+    try:
+        rollback = get_rollback_or_404(request, UUID(request.GET["again"]))
+    except ValueError:
+        raise NotFoundError("Not found.") from None
+    if rollback.incident_id != incident.pk:
+        raise NotFoundError("Not found.")
+    query = request.GET.copy()
+    query.update(reproposal.get_form_values(rollback))
+    request.GET = query  # type: ignore[assignment]  # the stubs declare it immutable
+
+
 def _submit_proposal(request: Request, incident: Incident, selected: tuple[Playbook, Definition]) -> HttpResponse:
     playbook, definition = selected
     incident.environment = host_polling.poll_now(incident.environment)
@@ -131,7 +148,9 @@ def _build_context(
     environment = incident.environment
     can_undo_rollout = kind == "rollback" and environment.desired_id not in (None, environment.live_id)
     targets = [] if keeps_release else [target for target in all_targets if can_undo_rollout or not target.is_live]
-    target_id = request.POST.get("target") or _get_default_target_id(targets, incident, kind)
+    target_id = (
+        request.POST.get("target") or request.GET.get("target") or _get_default_target_id(targets, incident, kind)
+    )
     target = next((candidate.deployment for candidate in targets if str(candidate.deployment.pk) == target_id), None)
     source = environment.rollback_source(target) if kind == "rollback" and not keeps_release else environment.live
     reverted = get_reverted_changes(source, target)
@@ -152,7 +171,7 @@ def _build_context(
         "rolled_back_versions": [
             candidate.deployment.version for candidate in targets if candidate.deployment.rolled_back_by
         ],
-        "reason": request.POST.get("reason", ""),
+        "reason": request.POST.get("reason", request.GET.get("reason", "")),
         "schema_verdict": schema_verdicts.get(target_id),
         "steps": _preview_steps(selected[1], incident, request, schema_verdicts.get(target_id), reverted)
         if selected

@@ -21,6 +21,7 @@ from apps.incidents.page.situation import get_recovered_at, get_recovery_deadlin
 from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.changes import Change, Effect, describe_failure, get_changes, group_by_effect, summarize
 from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
 from apps.rollbacks.engine.run_end import makes_target_live
@@ -106,6 +107,7 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "done_step_count": sum(step.state in DONE_STEP_STATES for step in steps),
         **_build_changes_context(rollback, changes),
         "stages": list_stage_rows(rollback),
+        "propose_again_url": reproposal.url if (reproposal := find_reproposal(rollback, plan)) else "",
         "fallback": find_fallback(rollback, plan, steps),
         "title": rollback.approval_request.title,
         "status_summary": _describe_partial_failure(rollback, steps, changes)

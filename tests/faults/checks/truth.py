@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from tests.faults.evidence import Evidence, JournalEntry, Violation
+from tests.faults.provider_faults import DENIAL_STATUSES
 from tests.faults.rows import Rollback, Step
 
 # Parses a run summary such as "Completed: steps 1, 2. Outcome unknown: step 4. Not completed: steps 5–7."
@@ -22,6 +23,7 @@ def v7_reported_outcome_is_accurate(evidence: Evidence) -> Iterator[Violation]:
     """V7: success means provider state matches the plan; failure and cancellation summaries match the journal."""
     for rollback in evidence.rollbacks.values():
         yield from _check_compensations(evidence, rollback)
+        yield from _check_denials(evidence, rollback)
         if rollback.state in {"succeeded", "superseded"}:
             yield from _check_succeeded_steps(evidence, rollback)
         elif rollback.state in {"failed", "cancelled"} and rollback.approved_at:
@@ -41,6 +43,19 @@ def _check_final_state(evidence: Evidence, key: str, states: list[str]) -> Itera
         later_states = [state for state in (*states[end:], evidence.rollbacks[key].state) if state != states[end]]
         if later_states:
             yield Violation("V7", key, f"The run was observed as {states[end]} and later as {later_states[0]}.")
+
+
+def _check_denials(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Check that no required step failed because of a denied request, which an operator could have fixed."""
+    for step in evidence.steps_of.get(rollback.id, []) if rollback.state == "failed" else ():
+        attempts = [
+            attempt
+            for attempt in evidence.attempts_of.get(rollback.id, [])
+            if (attempt.position, attempt.kind) == (step.position, "apply")
+        ]
+        is_required_failure = step.state == "failed" and step.on_failure != "continue"
+        if is_required_failure and attempts and attempts[-1].status in DENIAL_STATUSES:
+            yield Violation("V7", rollback.id, f"Step {step.position} failed after a {attempts[-1].status} response.")
 
 
 def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:

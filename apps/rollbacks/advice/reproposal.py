@@ -1,0 +1,72 @@
+"""Offers to propose a run again, with the same playbook, target and inputs, after it ended without succeeding."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlencode
+
+from django.conf import settings
+from django.urls import reverse
+
+from apps.playbooks.library import get_available
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.states import RollbackState
+
+REPROPOSABLE_STATES = frozenset(
+    {RollbackState.FAILED, RollbackState.CANCELLED, RollbackState.REJECTED, RollbackState.EXPIRED}
+)
+
+
+@dataclass(frozen=True)
+class Reproposal:
+    """The fields of a proposal that repeats a run. `url` opens the proposal form with them filled in."""
+
+    playbook: str
+    target: str
+    inputs: Mapping[str, Any]
+    reason: str
+    url: str
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the API representation. `body` can be posted to the incident's rollbacks as it is."""
+        body = {"playbook": self.playbook, "target": self.target, "inputs": dict(self.inputs), "reason": self.reason}
+        return {"body": body, "html_url": settings.BASE_URL + self.url}
+
+
+def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
+    """Return the proposal that repeats this run, or None if it could not be created."""
+    if rollback.state not in REPROPOSABLE_STATES or (rollback.kind == "rollback" and rollback.incident.resolved_at):
+        return None
+    slug = plan["playbook"]["slug"]
+    if _has_reached_target(rollback) or not get_available(rollback.organisation_id).filter(slug=slug).exists():
+        return None
+    target, reason = str(rollback.target_id), plan.get("chosen_because", "")
+    # The form loads the other fields from the run, because inputs may be too long for a URL.
+    query = {"incident": rollback.incident_id, "kind": rollback.kind, "playbook": slug, "again": rollback.pk}
+    return Reproposal(slug, target, rollback.inputs, reason, f"{reverse('rollbacks:new')}?{urlencode(query)}")
+
+
+def get_form_values(rollback: Rollback) -> dict[str, str]:
+    """Return the run's target, reason and inputs as fields of the proposal form."""
+    return {
+        "target": str(rollback.target_id),
+        "reason": load_plan(rollback).get("chosen_because", ""),
+        **{f"input-{name}": format_input(value) for name, value in rollback.inputs.items()},
+    }
+
+
+def _has_reached_target(rollback: Rollback) -> bool:
+    """Return True if the run was to change the release and its target is live, so it cannot be proposed again."""
+    if rollback.target_id == rollback.previous_id:
+        return False
+    environment = rollback.environment
+    source = environment.rollback_source(rollback.target) if rollback.kind == "rollback" else environment.live
+    return source == rollback.target
+
+
+def format_input(value: Any) -> str:
+    """Return a stored input as it is typed in the proposal form."""
+    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)

@@ -1,0 +1,133 @@
+"""Evaluates a plan's preconditions while it is built: the read-only checks that come before its first change.
+
+Later checks verify the rollback and are expected to fail until it has happened, so they are not evaluated.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from functools import partial
+
+from django.core.exceptions import ObjectDoesNotExist
+from django.db import connections
+
+from apps.accounts.models import Person
+from apps.checks.http import run_check
+from apps.deployments.models import Environment
+from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.providers.connections.allowed_queries import get_query_denial_reason
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections.manual_checks import record_check_request
+from apps.providers.models import Connection
+from apps.rollbacks.planning.approved_plan import PlannedStep
+from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
+from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec
+from apps.timeline.exceptions import InvalidInputError
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import CheckResult
+from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES
+
+TIMEOUT_SECONDS = 3.0  # for all checks together
+MAX_CONCURRENT_CHECKS = 6
+
+Check = Callable[[], CheckResult]
+
+
+@contextmanager
+def evaluate_preconditions(
+    environment: Environment, steps: Sequence[StepSpec], *, by: Person
+) -> Iterator[list[dict[str, str]]]:
+    """Evaluate the preconditions in the background while the block runs. Call outside a transaction.
+
+    The yielded list receives their findings when the block ends. Raises `InvalidInputError` for one that would end the
+    run. A check that has no result in time is abandoned and reported as unknown.
+    """
+    specs, deadline = list_preconditions(steps), time.monotonic() + TIMEOUT_SECONDS
+    findings: list[dict[str, str]] = []
+    pool = ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="preconditions")
+    try:
+        futures = [pool.submit(_run_in_thread, _prepare_check(environment, spec, by)) for spec in specs]
+        yield findings
+        wait(futures, max(0.0, deadline - time.monotonic()))
+        findings += [_build_finding(spec, _get_result(future)) for spec, future in zip(specs, futures, strict=True)]
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)
+
+
+def list_preconditions(steps: Sequence[StepSpec]) -> list[StepSpec]:
+    """Return the read-only checks that only other checks and messages precede. A plan without changes has none."""
+    checks: list[StepSpec] = []
+    for spec in steps:
+        if spec["kind"] == "check":
+            checks.append(spec)
+        elif spec["kind"] != "action" or spec["role"] not in MESSAGE_ROLES:
+            return [check for check in checks if not check["check"].get("counts")]  # these need a baseline
+    return []
+
+
+def _prepare_check(environment: Environment, spec: StepSpec, by: Person) -> Check:
+    if "provider" in spec:
+        return prepare_provider_check(environment, PlannedStep(spec), by=by, restrict_queries=True)
+    return partial(_run_url_check, environment, spec["check"])
+
+
+def prepare_provider_check(
+    environment: Environment, planned_step: PlannedStep, *, by: Person, restrict_queries: bool
+) -> Check:
+    """Load the connection in the calling thread, which may use the database, and return the check as a callable.
+
+    A database query is recorded in the audit log. With `restrict_queries`, it runs only if `by` could run it manually.
+    """
+    provider, call = planned_step.provider, planned_step.check_call
+    if restrict_queries and (reason := get_query_denial_reason(environment, provider, call, by=by)):
+        return partial(unknown_result, reason)
+    try:
+        access = planned_step.get_read_access(environment)
+    except ObjectDoesNotExist:
+        return partial(unknown_result, f"The {get_executor_name(planned_step.spec)} connection no longer exists.")
+    except (DecryptionError, EncryptionKeysError) as error:
+        return partial(unknown_result, str(error))
+    if provider.questions(call):
+        connection = Connection.objects.get(
+            pk=planned_step.spec["connection"]["id"], organisation_id=environment.organisation_id
+        )
+        record_check_request(connection, by=by, provider=provider, call=call)
+    return partial(provider.examine, access, call)
+
+
+def _run_url_check(environment: Environment, check: CheckSpec) -> CheckResult:
+    """Request the URL once. A server error is inconclusive, because a failing service often fails intermittently."""
+    url_result = run_check(environment, check)
+    is_transient = url_result.status is None or url_result.status >= 500 or url_result.status in NON_DEFINITIVE_STATUSES
+    return CheckResult(None if is_transient and not url_result.ok else url_result.ok, url_result.message)
+
+
+def _run_in_thread(check: Check) -> CheckResult:
+    try:
+        return check()
+    finally:
+        connections.close_all()
+
+
+def _get_result(future: Future[CheckResult]) -> CheckResult:
+    return future.result() if future.done() else unknown_result(f"No response within {TIMEOUT_SECONDS:g}s.")
+
+
+def _build_finding(spec: StepSpec, check_result: CheckResult) -> dict[str, str]:
+    """Return the finding for the approvers, or raise `InvalidInputError` if the failure would end the run."""
+    step_label, message = f"Step {spec['position']} ({spec['name']})", as_sentence(check_result.message)
+    if check_result.holds:
+        return {"level": "ok", "text": f"{step_label} currently passes: {message}"}
+    if check_result.holds is None:
+        return {"level": "warning", "text": f"{step_label} could not be checked in advance: {message}"}
+    is_metric = bool(spec["check"].get("unit"))  # it may be within its threshold by the time the step runs
+    if is_metric or spec["on_failure"] in {"continue", "ask"}:
+        return {"level": "warning", "text": f"{step_label} currently fails: {message}"}
+    raise InvalidInputError(
+        f"{step_label} would fail: {message} Nothing was changed. Check the inputs, or select another playbook.",
+        code="precondition_failed",
+        field="playbook",
+    )
