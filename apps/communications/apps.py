@@ -61,6 +61,7 @@ class CommunicationsConfig(AppConfig):
             run_notifications,
             stopped_runs,
         )
+        from apps.communications.status_page import check_summaries
         from apps.communications.subscribers import maintenance_notifications, subscriptions
         from apps.periodic_tasks import register_periodic_task
 
@@ -77,6 +78,7 @@ class CommunicationsConfig(AppConfig):
             "announce maintenance", maintenance_notifications.notify_of_maintenance, interval_seconds=5
         )
         register_periodic_task("delete unconfirmed subscribers", subscriptions.delete_expired, interval_seconds=600)
+        register_periodic_task("summarise synthetic checks", check_summaries.summarise_checks, interval_seconds=900)
 
     def _register_page_hooks(self) -> None:
         """Register live streams, profile sections, due follow-ups and incident commitments."""

@@ -20,6 +20,8 @@ LINK_REVOKED = register_event_kind("link.revoked", "{actor} revoked a share link
 PAGE_OPENED = register_event_kind("status_page.opened", "{actor} published the status page. Components: {parts}")
 PAGE_CLOSED = register_event_kind("status_page.closed", "{actor} unpublished the status page")
 PAGE_CHANGED = register_event_kind("status_page.changed", "{actor} updated the status page. Components: {parts}")
+LOGO_CHANGED = register_event_kind("status_page.logo_changed", "{actor} uploaded a status page logo")
+LOGO_REMOVED = register_event_kind("status_page.logo_removed", "{actor} removed the status page logo")
 ROUTE_CREATED = register_event_kind(
     "route.made", "{actor} created notification rule {name}, which sends updates for {whom} via {connection}"
 )

@@ -18,6 +18,7 @@ from apps.communications.chat_models import (
 )
 from apps.communications.device_models import Device
 from apps.communications.maintenance_models import Maintenance, MaintenanceComponent, PendingMaintenance
+from apps.communications.status_page_models import Component, DailyCheckSummary, StatusPage, StatusPageLogo
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
@@ -27,6 +28,7 @@ __all__ = [
     "ChatGroup",
     "ChatSubmission",
     "Component",
+    "DailyCheckSummary",
     "Device",
     "IncidentChannel",
     "Link",
@@ -44,6 +46,7 @@ __all__ = [
     "Route",
     "RouteTiming",
     "StatusPage",
+    "StatusPageLogo",
     "Update",
 ]
 
@@ -157,29 +160,6 @@ class Link(OrganisationRow):
         if self.revoked_at:
             return "revoked"
         return "expired" if self.expires_at and self.expires_at <= timezone.now() else ""
-
-
-class StatusPage(OrganisationRow):
-    """An organisation's public status page. Closed by default."""
-
-    open = models.BooleanField(default=False)
-    intro = models.TextField(blank=True, db_column="words")
-    mail = TenantForeignKey("providers.Connection", null=True, related_name="+")  # sends subscriber emails
-    changed_at = models.DateTimeField(auto_now=True)
-
-    class Meta:
-        constraints = [models.UniqueConstraint(fields=["organisation"], name="one_status_page_per_organisation")]
-
-
-class Component(OrganisationRow):
-    """A status page component: the public name of an environment."""
-
-    environment = TenantOneToOneField("deployments.Environment", related_name="+")
-    name = models.CharField(max_length=120)
-    position = models.PositiveSmallIntegerField(default=1)
-
-    class Meta:
-        ordering = ["position", "name"]
 
 
 class RouteTiming(models.TextChoices):
@@ -321,6 +301,8 @@ class Subscription(OrganisationRow):
     confirmed_at = models.DateTimeField(null=True)
     paused_at = models.DateTimeField(null=True)
     pause_reason = models.CharField(max_length=200, blank=True, db_column="paused_because")
+    # A selected component was removed from the page, so an empty selection no longer means "all components".
+    component_removed = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         ordering = ["email"]

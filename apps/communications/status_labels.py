@@ -21,28 +21,54 @@ PHASES = {
 
 ENDED_WHILE_FAILING = "We have closed this incident. Some requests may still fail."
 
-# Labels for the status of one component, and for the overall status, which is that of the worst component.
+# Heading and sentence of each automatic timeline entry. `{run}` is one of RUN_NOUNS.
+MILESTONES = {
+    "declared": ("Incident declared", "We started investigating this issue."),
+    "approved": ("{run} approved", "The {run} was approved."),
+    "started": ("{run} started", "We started applying the {run}."),
+    "delayed": ("{run} delayed", "The {run} is on hold and has not finished."),
+    "resumed": ("{run} resumed", "The {run} is in progress again."),
+    "undoing": ("{run} being undone", "We are undoing the changes that the {run} made."),
+    "failed": ("{run} failed", "The {run} could not be completed."),
+    "cancelled": ("{run} cancelled", "The {run} was cancelled before it finished."),
+    "superseded": ("{run} replaced", "The {run} was replaced by a newer one."),
+    "finished": ("{run} finished", "The {run} was completed."),
+    "checks_failed": ("Follow-up checks failed", "Checks after the {run} found a problem."),
+    "monitoring": ("Monitoring", "We are monitoring the results."),
+    "resolved": ("Resolved", "This incident has been resolved."),
+    "resolved_while_failing": ("Resolved", ENDED_WHILE_FAILING),
+    "reopened": ("Reopened", "This incident has been reopened. We are investigating."),
+}
+RUN_NOUNS = {"rollback": "rollback", "forward": "fix"}
+STILL_OPEN = "The incident is still open."
+
+# Labels for the status of one component, now and on a day of its history.
 PARTS = {
     "working": "Operational",
     "recovering": "Recovering",
     "degraded": "Degraded performance",
     "delayed": "Delayed",
     "failing": "Outage",
+    "partial_outage": "Partial outage",
+    "major_outage": "Major outage",
     "maintenance": "Maintenance",
     "unknown": "Unknown",
 }
-OVERALL_STATUS_LABELS = {
-    "working": "All systems operational",
-    "maintenance": "Maintenance in progress",
-    "unknown": "Status of some systems is unknown",
-    "recovering": "Recovering",
-    "degraded": "Some systems are degraded",
-    "failing": "Some systems are experiencing an outage",
+DAY_STATES = {
+    **{state: PARTS[state] for state in ("working", "maintenance", "degraded", "partial_outage", "major_outage")},
+    "no_data": "No data",
 }
+
+# The overall status is that of the worst component. The headline names the components that have it.
+ALL_OPERATIONAL = "All systems operational"
+OVERALL_STATUS_LABELS = {**PARTS, "maintenance": "Maintenance in progress", "unknown": "Status unknown"}
+TWO_COMPONENTS = "{} and {}"
+MANY_COMPONENTS = "{count} of {total} components"
 ALL_THE_TIME = "no downtime"
 
 # Incident status page.
 STATUS_HEADING = "Status"
+ONGOING_SINCE = "Ongoing since"
 NEXT_UPDATE_BY = "Next update by"
 UPDATE_OVERDUE = "Update overdue. Expected by"
 NO_UPDATE_SCHEDULED = "No update is scheduled."
@@ -53,12 +79,9 @@ COMPONENT_COLUMN, STATUS_COLUMN = "Component", "Status"
 ERROR_RATE_HEADING = "Error rate"
 FAILING_REQUESTS = "Failed requests"
 EDITED = "edited"
-UPDATES_HEADING = "Updates"
+UPDATES_HEADING = "Timeline"
+UPDATE = "Update"
 NEWEST_FIRST, OLDEST_FIRST = "Newest first", "Oldest first"
-NO_UPDATES_YET = "No updates yet"
-NO_UPDATES_POSTED = "No updates were posted"
-RESOLVED_WITHOUT_UPDATES = "This incident was resolved before any updates were posted."
-FIRST_UPDATE_HINT = "The first update will appear here."
 
 # Organisation status page, and the banner that the organisation's applications embed.
 AS_OF = "As of"
@@ -72,12 +95,25 @@ MAINTENANCE_CHANGED, MAINTENANCE_CANCELLED = "Maintenance updated", "Maintenance
 AFFECTS = "Affected components:"
 YOUR_TIME = "Local time:"
 CANCELLED, COMPLETED = "cancelled", "completed"
-DAYS_SHOWN = "Last 90 days"
+COMPONENTS_HEADING = "Components"
+DAYS_SHOWN, HISTORY_START, HISTORY_END = "Last 90 days", "90 days ago", "Today"
+DAY_UNITS = "day,days"
+UPTIME, NO_UPTIME = "uptime", "No uptime data"
+WITH_DATA = "with data"
+UPTIME_HEADING = "How uptime is calculated"
+UPTIME_METHOD = (
+    "Uptime is the share of time outside a partial or major outage, from the start of an incident until it is "
+    "resolved. Degraded performance and maintenance do not count as downtime. A day counts only if automated checks "
+    "confirmed that the component was healthy, or if an incident or maintenance was published for it. Days without "
+    "data are left out; they do not count as up."
+)
 NO_COMPONENTS = "No components have been added yet."
 PAST_INCIDENTS = "Past incidents"
 NO_PAST_INCIDENTS = "No incidents in the last 90 days"
 HISTORY_HINT = "Resolved incidents appear here."
-FEED, CALENDAR = "Feed", "Calendar"
+OLDER_INCIDENTS_OMITTED = "Only the most recent incidents are listed. Uptime includes all of them."
+ATOM_FEED, RSS_FEED, CALENDAR = "Atom feed", "RSS feed", "Maintenance calendar"
+FEED_DESCRIPTION = "Incidents and maintenance at {name}"
 ONGOING_INCIDENT = "Ongoing incident: {title}."
 
 # Page footer.

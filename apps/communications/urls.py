@@ -26,6 +26,7 @@ urlpatterns = [
     path("status/<slug:slug>/feed.rss", public_page.public_rss, name="rss"),
     path("status/<slug:slug>/maintenance.ics", public_page.public_calendar, name="calendar"),
     path("status/<slug:slug>/banner.json", public_page.public_banner, name="notice"),
+    path("status/<slug:slug>/logo", public_page.public_logo, name="logo"),
     path("status/<slug:slug>/subscribe/", subscriptions.subscribe, name="subscribe"),
     path("subscriptions/<str:word>", subscriptions.subscription_detail, name="subscription"),
     path("subscriptions/<str:word>/confirmation", subscriptions.confirm_subscription, name="agreement"),

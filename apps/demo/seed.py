@@ -29,6 +29,7 @@ from apps.demo import connections, practice_environment, team_profiles
 from apps.demo.profile_data import TEAM_PROFILES
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
+from apps.demo.uptime import backfill_check_summaries
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, ServiceComponent
 from apps.detection import alert_rules, watches
@@ -219,6 +220,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
     now = timezone.now()
     started_at = min(environment.live.deployed_at + timedelta(minutes=3, seconds=40), now)
     _backfill_probe_history(environment, started_at, now)
+    backfill_check_summaries(environment.organisation, now)
     return incidents.declare(
         environment.organisation,
         by=people["incident-commander"],

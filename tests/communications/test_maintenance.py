@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -21,6 +22,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.exceptions import ApplicationError
 from tests.accounts.factories import PersonFactory
 from tests.communications.test_subscribing import ADA, deliver, list_emails
+from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
 
 PAGE = "/status/motion/"
@@ -127,3 +129,22 @@ def test_announcement_waits_for_external_message_approval(client, portal, ian):
     questions.vote(approval_request, by=cleo, decision="approve", content_hash=approval_request.content_hash)
     assert "Upgrade" in client.get(PAGE).content.decode()
     assert Maintenance.objects.get().author == ian
+
+
+def test_same_announcement_for_other_components_is_published(portal, ian):
+    environment = create_production_environment(portal.organisation, slug="api")
+    api = Component.objects.create(organisation=portal.organisation, environment=environment, name="The API")
+    announcement = build_announcement(portal)
+    lifecycle.announce(portal.organisation, announcement, by=ian)
+    maintenance = lifecycle.announce(portal.organisation, replace(announcement, component_ids=(api.pk,)), by=ian)
+    assert lifecycle.get_current_announcement(maintenance).component_ids == (api.pk,)
+
+
+def test_maintenance_in_progress_is_not_displaced_by_upcoming_maintenance(client, portal, ian):
+    lifecycle.announce(portal.organisation, build_announcement(portal, -HOUR / 2), by=ian)
+    start = timezone.now() + HOUR
+    Maintenance.objects.bulk_create(
+        Maintenance(organisation=portal.organisation, title="Later", starts_at=start, ends_at=start + HOUR)
+        for _ in range(60)
+    )
+    assert client.get(f"{PAGE}banner.json").json()["state"] == "maintenance"

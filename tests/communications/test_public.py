@@ -26,7 +26,7 @@ from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db
 PAGE = "/status/motion/"
-UNCONFIRMED_TEXT = "Status of some systems is unknown"
+UNCONFIRMED_TEXT = "Status unknown: The portal"
 
 
 def create_probe_round(environment, *, failures=0, seconds_ago=0):
@@ -86,7 +86,7 @@ def test_page_shows_only_public_updates(client, open_status_page, incident, ian)
     assert incident.title not in initial_html
     post_update(incident, by=ian, audience="public", text="Links may not open.", next_update_minutes=15)
     html = client.get(PAGE).content.decode()
-    for text in ("Some systems are", "Links may not open.", incident.title, "Next update by"):
+    for text in ("Partial outage: The portal", "Links may not open.", incident.title, "Next update by"):
         assert text in html
     for secret in ("canary", ian.name):
         assert secret not in html
@@ -161,16 +161,15 @@ def test_query_count_is_bounded_with_many_incidents(
 ):
     for _ in range(5):
         post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Links fail.")
-    with django_assert_max_num_queries(12):
+    with django_assert_max_num_queries(17):
         client.get(PAGE)
 
 
-def test_feed_contains_update_text(client, open_status_page, incident, ian):
-    post_update(incident, by=ian, audience="public", text="Links <b>fail</b>.")
-    feed = client.get(f"{PAGE}feed.atom")
-    assert feed["Content-Type"].startswith("application/atom+xml")
-    entries = ElementTree.fromstring(feed.content).findall("{http://www.w3.org/2005/Atom}entry")
-    assert [entry.findtext("{http://www.w3.org/2005/Atom}summary") for entry in entries] == ["Links <b>fail</b>."]
+@pytest.mark.parametrize(("name", "tag"), [("feed.atom", "{*}summary"), ("feed.rss", "description")])
+def test_feed_text_is_escaped_html_with_line_breaks(client, open_status_page, incident, ian, name, tag):
+    post_update(incident, by=ian, audience="public", text="Open /login/<id>\nR&D\uffff")
+    feed = ElementTree.fromstring(client.get(f"{PAGE}{name}").content)
+    assert feed.findall(f".//{tag}")[-1].text == "Open /login/&lt;id&gt;<br>R&amp;D"
 
 
 def test_feeds_include_incident_without_public_updates(client, open_status_page, incident, ian):
@@ -196,6 +195,7 @@ def test_api_updates_status_page_settings(client, api_client_for, amy, environme
         == client.get("/api/v1/status-page", headers=headers).json()
         == {
             **payload,
+            "logo_url": None,
             "url": f"http://localhost:8000{PAGE}",
         }
     )
@@ -217,7 +217,7 @@ def test_open_page_refreshes_within_a_minute(open_status_page, incident, ian, se
         expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile(UNCONFIRMED_TEXT))
         post_update(incident, by=ian, audience="public", text="Links may not open.")
         reader.clock.fast_forward("01:00")
-        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Some systems are"))
+        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Partial outage: The portal"))
         expect(reader.get_by_text("Links may not open.")).to_be_visible()
 
 

@@ -12,12 +12,14 @@ from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
 from apps.checks.models import ProbeRound
+from apps.communications.status_page import live, shared_links
 from apps.communications.updates.incident_status import build_status
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.rollbacks import events as runs
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Event
 from tests.incidents.factories import create_live_deployment
 
 
@@ -158,9 +160,50 @@ def test_impact_bar_spans_incident_start_to_now(incident, ian):
     assert (bar.start, bar.end) == (incident.started_at, now)
 
 
-def test_resolved_incident_without_updates_has_no_placeholder(browser_for, stella, ian, incident):
-    assert "will appear here" in browser_for(stella).get(incident.status_url).content.decode()
-    lifecycle.resolve(incident, by=ian)
-    resolved_html = browser_for(stella).get(incident.status_url).content.decode()
-    assert "No updates were posted" in resolved_html
-    assert "will appear here" not in resolved_html
+def list_milestone_names(incident, **options):
+    status = build_status(reload_incident(incident), oldest_first=True, **options)
+    return [entry.milestone for entry in status.timeline]
+
+
+def record_run_events(incident, *kinds):
+    """Record the events of one run. Any model instance can stand in for the run as their subject."""
+    run = Incident(organisation=incident.organisation)
+    details = dict.fromkeys(("title", "reason", "summary", "ahead", "name", "position"), "canary")
+    with transaction.atomic():
+        for kind in kinds:
+            record_event(kind, run, by=SYSTEM, incident=incident, **details)
+
+
+@pytest.mark.parametrize(
+    ("kinds", "expected"),
+    [
+        ((runs.APPROVED, runs.RUN_STARTED, runs.STEP_STARTED, runs.FAILED), ["approved", "started", "failed"]),
+        (
+            (runs.RUN_STARTED, runs.NEEDS_OPERATOR, runs.PAUSED, runs.STEP_STARTED, runs.STEP_STARTED, runs.SUCCEEDED),
+            ["started", "delayed", "resumed", "finished"],
+        ),
+        ((runs.RUN_STARTED, runs.CANCEL_REQUESTED), ["started"]),
+        ((runs.APPROVED, runs.QUEUED, runs.CANCEL_REQUESTED, runs.CANCELLED), ["approved", "delayed", "cancelled"]),
+        ((runs.PROPOSED, runs.CANCEL_REQUESTED), []),
+    ],
+)
+def test_timeline_lists_run_milestones(incident, kinds, expected):
+    record_run_events(incident, *kinds)
+    assert list_milestone_names(incident) == ["declared", *expected]
+    assert list_milestone_names(incident, public=True) == ["declared"]
+
+
+def test_share_link_shows_failed_run_without_details(client, incident, ian):
+    record_run_events(incident, runs.RUN_STARTED, runs.FAILED)
+    link = shared_links.create_link(incident, by=ian, audience="stakeholder", expires_at=None)
+    html = client.get(shared_links.get_url(link)).content.decode()
+    assert 'data-milestone="failed"' in html
+    assert "canary" not in html
+    assert live.is_affected_by(Event.objects.get(kind=runs.FAILED.name), str(incident.pk))
+
+
+def test_timeline_lists_resolution_and_reopening(incident, ian):
+    for _ in range(2):
+        lifecycle.resolve(incident, by=ian)
+        lifecycle.reopen(incident, by=ian, reason="It fails again")
+    assert list_milestone_names(incident) == ["declared", "resolved", "reopened", "resolved", "reopened"]

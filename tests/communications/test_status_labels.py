@@ -13,20 +13,27 @@ from tests.conventions.sources import ROOT, list_module_paths
 TEMPLATES = [
     *(f"templates/communications/{name}.html" for name in ("public", "_public_updates", "_status", "status", "link")),
     *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_details")),
+    "templates/communications/_component_history.html",
     "templates/parts/_impact_legend.html",
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),
     "apps/communications/updates/incident_status.py",
+    "apps/communications/updates/milestones.py",
     "apps/communications/subscribers/email_texts.py",
 ]
-ALLOWED_WORDS = {"from", "until", "since", "by", "status"}  # connecting words around times and names
+ALLOWED_WORDS = {"from", "to", "until", "since", "by", "status"}  # connecting words around times and names
 FAILURE_HINT = "Define the text in apps/communications/status_labels.py and use {{ labels.CONSTANT_NAME }} here."
 
 
 @pytest.mark.parametrize("name", TEMPLATES)
 def test_template_has_no_hardcoded_text(name: str) -> None:
-    text = re.sub(r"\{% comment.*?endcomment %\}", "", (ROOT / name).read_text(), flags=re.DOTALL)
+    text = re.sub(
+        r"\{% comment.*?endcomment %\}|\{% block body_class.*?endblock %\}",
+        "",
+        (ROOT / name).read_text(),
+        flags=re.DOTALL,
+    )
     literals = re.findall(r'(?:fact|text|title)="([^"]+)"', " ".join(re.findall(r"\{%.*?%\}", text, re.DOTALL)))
     static_html = re.sub(r"\{%.*?%\}|\{\{.*?\}\}", "", text, flags=re.DOTALL)
     labels = re.findall(r'(?:aria-label|title|alt|placeholder)="([^"]+)"', static_html)

@@ -15,6 +15,7 @@ from apps.communications.notifications import delivery
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.email_texts import get_subscription_token
+from apps.communications.subscribers.mailing import email_subscribers
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
@@ -249,8 +250,9 @@ def test_resubscribing_does_not_modify_existing_subscription(organisation):
 @pytest.mark.django_db
 def test_subscribing_requires_email_connection(client, organisation, environment, amy):
     public_page.configure(organisation, by=amy, open=True, intro="", names={environment.pk: "The portal"})
-    assert SUBSCRIBE_URL not in client.get("/status/motion/").content.decode()
-    assert "Email subscriptions are not enabled" in client.get(SUBSCRIBE_URL).content.decode()
+    html = client.get(SUBSCRIBE_URL).content.decode()
+    assert "Email subscriptions are not enabled" in html
+    assert 'href="/status/motion/feed.rss"' in html
     with pytest.raises(ApplicationError, match="Email subscriptions are not enabled"):
         subscriptions.request_subscription(organisation, ADA)
 
@@ -284,3 +286,18 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     assert not Subscription.objects.exists()
     with pytest.raises(ForbiddenError):
         subscriptions.erase(ada, by=ian)
+
+
+def test_removing_a_component_does_not_subscribe_its_followers_to_others(
+    client, organisation, api_environment, incident, amy, ian, mail
+):
+    api = Component.objects.get(environment=api_environment)
+    subscription = subscriptions.confirm(subscriptions.request_subscription(organisation, ADA), [api.pk])
+    names = {incident.environment_id: "The portal"}
+    public_page.configure(organisation, by=amy, open=True, intro="", names=names, mail=mail)
+    assert email_subscribers(post_update(incident, by=ian, audience="public", text="Links fail.")) == 0
+    # The subscriber can opt in to the remaining components.
+    path = reverse("communications:subscription", args=[get_subscription_token(subscription)])
+    assert "Subscribe to all components" in client.get(path).content.decode()
+    client.post(f"{path}/confirmation")
+    assert email_subscribers(post_update(incident, by=ian, audience="public", text="Links still fail.")) == 1

@@ -77,6 +77,7 @@ def test_invalid_body_is_rejected(ada: Person) -> None:
     violations = [
         (method, path, body, problem)
         for method, path in WRITE_OPERATIONS
+        if method != "delete" or "{" in path  # DELETE ignores its body, so without an ID nothing is invalid
         for body in (next(invalid_bodies), next(invalid_bodies))
         for problem in check_error_response(
             send_request(client, method, fill_path_params(path, str(uuid4())), body), 403, 404, 409, 422

@@ -20,6 +20,7 @@ PUBLIC_VIEWS = {
     "communications:feed",
     "communications:rss",
     "communications:calendar",
+    "communications:logo",
     "communications:notice",
     "communications:subscribe",
     "communications:subscribe_by_link",  # secret link

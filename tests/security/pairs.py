@@ -166,6 +166,8 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "delete_chat_account": "communications:end_chat",
     "get_status_page": "communications:edit_public",
     "put_status_page": "communications:edit_public",
+    "upload_status_page_logo": "communications:edit_public",
+    "delete_status_page_logo": "communications:edit_public",
     "list_subscribers": "communications:subscribers",
     "delete_subscriber": "communications:erasure",
     # rollbacks

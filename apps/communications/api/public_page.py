@@ -6,7 +6,8 @@ from typing import Any
 
 from django.conf import settings
 from django.urls import reverse
-from ninja import Field, Router
+from ninja import Field, File, Router, Status
+from ninja.files import UploadedFile
 
 from apps.accounts import rest_api
 from apps.accounts.models import Organisation
@@ -14,6 +15,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.communications.status_page import public_page
+from apps.communications.status_page.logo import MAX_LOGO_BYTES, get_logo_path, remove_logo, set_logo
 from apps.deployments.models import Environment
 from apps.providers.models import Connection
 
@@ -40,7 +42,7 @@ def get_status_page(request: Request) -> dict[str, Any]:
 
 @router.put("/status-page", response=dict, summary="Update status page settings")
 def put_status_page(request: Request, body: Page) -> dict[str, Any]:
-    """Replaces the configuration. Idempotent."""
+    """Replaces the configuration, except for the logo. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
     component_names = {
         rest_api.resolve_reference(Environment, request, "parts", pk=environment_id).pk: name
@@ -58,13 +60,32 @@ def put_status_page(request: Request, body: Page) -> dict[str, Any]:
     return as_json(request.organisation)
 
 
+@router.post("/status-page/logo", response=dict, summary="Upload the status page logo")
+@rest_api.idempotent
+def upload_status_page_logo(request: Request, logo: UploadedFile | None = File(None)) -> dict[str, Any]:  # noqa: B008 # ninja idiom
+    """`multipart/form-data`: a PNG, JPEG or WebP image of up to 512 KB. Replaces the current logo."""
+    rest_api.require_scope(request, rest_api.ADMIN)
+    set_logo(request.organisation, logo.read(MAX_LOGO_BYTES + 1) if logo else b"", by=request.actor)
+    return as_json(request.organisation)
+
+
+@router.delete("/status-page/logo", response={204: None}, summary="Remove the status page logo")
+def delete_status_page_logo(request: Request) -> Status:
+    """Idempotent."""
+    rest_api.require_scope(request, rest_api.ADMIN)
+    remove_logo(request.organisation, by=request.actor)
+    return Status(204, None)
+
+
 def as_json(organisation: Organisation) -> dict[str, Any]:
     """Serialize the organisation's status page configuration."""
     page, component_names = public_page.get_configuration(organisation)
+    logo_path = get_logo_path(organisation)
     return {
         "open": page.open,
         "words": page.intro,
         "parts": {str(environment_id): name for environment_id, name in component_names.items()},
         "mail": str(page.mail_id) if page.mail_id else None,
+        "logo_url": settings.BASE_URL + logo_path if logo_path else None,
         "url": settings.BASE_URL + reverse("communications:public", args=[organisation.slug]),
     }

@@ -14,8 +14,6 @@ from apps.communications.models import Maintenance, MaintenanceComponent
 from apps.communications.time_format import format_local_time
 from apps.timeline import icalendar
 
-MAX_ENTRIES = 50
-
 
 @dataclass(frozen=True)
 class MaintenanceCalendar:
@@ -33,7 +31,7 @@ def get_calendar(organisation_id: Any, now: datetime, *, since: datetime) -> Mai
     )
     queryset = Maintenance.objects.filter(organisation_id=organisation_id, ends_at__gte=since)
     queryset = queryset.select_related("organisation", "window")
-    entries = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at")[:MAX_ENTRIES])
+    entries = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at"))
     by_state: dict[str, list[Maintenance]] = {"under_way": [], "ahead": [], "over": [], "cancelled": []}
     for maintenance in entries:
         by_state[maintenance.stage(now)].append(maintenance)

@@ -36,7 +36,7 @@ def announce(
     """Announce planned maintenance publicly, optionally based on a release window.
 
     If external updates require approval, return the approval request and publish nothing yet. An identical announcement
-    returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
+    for the same components returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
     """
     lock_rules_shared(organisation.pk)
     # Lock the organisation so that concurrent identical announcements are deduplicated.
@@ -44,8 +44,9 @@ def announce(
     cleaned, components = _validate_announcement(organisation, announcement, by=by)
     if cleaned.ends_at <= timezone.now():
         raise InvalidInputError("The end time is in the past. Nothing was published.", field="ends_at")
-    if existing := _get_uncancelled(organisation).filter(**get_model_fields(cleaned)).first():
-        return existing
+    for existing in _get_uncancelled(organisation).filter(**get_model_fields(cleaned)):
+        if get_current_announcement(existing).component_ids == cleaned.component_ids:
+            return existing
     if policy_decision := approval.get_required_approval(components):
         return approval.request_approval(
             organisation, cleaned.as_stored_fields(), components, by=by, policy_decision=policy_decision, window=window

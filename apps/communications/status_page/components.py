@@ -1,4 +1,4 @@
-"""Current status and history of status page components.
+"""Current status of status page components.
 
 A component is shown as operational only if a recent measurement confirms it and it has no open incident. Published
 incidents take precedence, then maintenance, then the synthetic check. Without confirmation, the page shows "Unknown"
@@ -10,40 +10,40 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
-
-from django.utils import timezone
+from uuid import UUID
 
 from apps.communications.models import Component, Maintenance
+from apps.communications.updates.incident_status import STATE_BY_SEVERITY
 from apps.communications.updates.unannounced_incidents import get_unannounced_incidents
 from apps.incidents.health import get_health_by_environment
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
-HISTORY_PERIOD = timedelta(days=90)
-WORST_FIRST = ("failing", "degraded", "recovering", "maintenance", "unknown", "working")
+HISTORY_DAYS = 90
+HISTORY_PERIOD = timedelta(days=HISTORY_DAYS)
+WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
 
 
 @dataclass(frozen=True)
 class ComponentStatus:
-    """A component's current state and history. Field names match the `impact_bar` tag.
+    """A component's current state.
 
     `confirmed_at` is the last healthy measurement, set only if the current state is unknown.
     """
 
+    environment_id: UUID
     name: str
     state: str
-    segments: Sequence[dict[str, Any]]
     confirmed_at: datetime | None = None
 
 
 def list_component_statuses(
     components: Sequence[Component],
-    public_incidents: Sequence[Incident],
+    open_incidents: Sequence[Incident],
     active_maintenance: Sequence[Maintenance],
     now: datetime,
 ) -> list[ComponentStatus]:
-    """Return the status of each component. `public_incidents` must be sorted newest first."""
+    """Return the status of each component. `open_incidents` are the published ones."""
     unannounced_ids = {
         incident.environment_id
         for incident in get_unannounced_incidents([component.environment_id for component in components])
@@ -52,8 +52,8 @@ def list_component_statuses(
     maintenance_ids = {part.component_id for maintenance in active_maintenance for part in maintenance.components.all()}
     statuses = []
     for component in components:
-        incidents = [incident for incident in public_incidents if incident.environment_id == component.environment_id]
-        states = {_get_state_for_incident(incident) for incident in incidents if incident.resolved_at is None}
+        incidents = [incident for incident in open_incidents if incident.environment_id == component.environment_id]
+        states = {_get_state_for_incident(incident) for incident in incidents}
         states |= {"maintenance"} if component.pk in maintenance_ids else set()
         health = health_by_environment[component.environment_id]
         nothing_unannounced = component.environment_id not in unannounced_ids
@@ -65,25 +65,12 @@ def list_component_statuses(
             if state == "unknown" and health.state == "unmeasured" and nothing_unannounced
             else None
         )
-        segments = [_build_history_segment(incident, now) for incident in reversed(incidents)]
         confirmed_at = last_measurement.at if last_measurement and last_measurement.is_within_threshold else None
-        statuses.append(ComponentStatus(component.name, state, segments, confirmed_at))
+        statuses.append(ComponentStatus(component.environment_id, component.name, state, confirmed_at))
     return statuses
 
 
 def _get_state_for_incident(incident: Incident) -> str:
     if incident.state == IncidentState.MONITORING:
         return "recovering"
-    return "failing" if incident.severity in ("P0", "P1") else "degraded"
-
-
-def _build_history_segment(incident: Incident, now: datetime) -> dict[str, Any]:
-    """Return the incident's span rounded to whole days, since a short one would be invisible in a 90-day bar."""
-    since = max(_start_of_day(incident.started_at), now - HISTORY_PERIOD)
-    until = _start_of_day(incident.resolved_at or now) + timedelta(days=1)
-    state = "failing" if incident.severity in ("P0", "P1") else "partly"
-    return {"state": state, "since": min(since, now - timedelta(days=1)), "until": min(until, now)}
-
-
-def _start_of_day(timestamp: datetime) -> datetime:
-    return timezone.localtime(timestamp).replace(hour=0, minute=0, second=0, microsecond=0)
+    return STATE_BY_SEVERITY[incident.severity]

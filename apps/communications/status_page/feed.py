@@ -1,4 +1,4 @@
-"""Feed entries for the status page: updates, incidents that have no update yet, and maintenance."""
+"""Feed entries for the status page: incident updates and transitions, and maintenance."""
 
 from __future__ import annotations
 
@@ -7,15 +7,20 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from apps.communications import status_labels
+from django.template.defaultfilters import linebreaksbr
+
 from apps.communications.maintenance.calendar import format_announcement
 from apps.communications.status_page.public_page import PublicPage
-from apps.incidents.states import IncidentState
+
+MAX_FEED_ENTRIES = 50
 
 
 @dataclass(frozen=True)
 class FeedEntry:
-    """A feed entry. `anchor` is its fragment id on the status page."""
+    """A feed entry. `anchor` is its fragment id on the status page.
+
+    `is_current` marks the latest entry of an open incident, and maintenance that has not ended.
+    """
 
     key: UUID
     anchor: str
@@ -23,36 +28,35 @@ class FeedEntry:
     text: str
     published_at: datetime
     changed_at: datetime
+    is_current: bool
+
+    @property
+    def html(self) -> str:
+        """The text as escaped HTML with line breaks. Readers parse RSS descriptions and Atom summaries as HTML."""
+        return linebreaksbr(self.text, autoescape=True)
 
 
 def list_entries(page: PublicPage) -> list[FeedEntry]:
-    """Return the page's feed entries, most recently changed first."""
-    return sorted(
+    """Return the most recently changed entries first. Current entries are included regardless of the limit."""
+    entries = sorted(
         [*_iter_incident_entries(page), *_iter_maintenance_entries(page)],
         key=lambda entry: entry.changed_at,
         reverse=True,
     )
+    return [entry for index, entry in enumerate(entries) if index < MAX_FEED_ENTRIES or entry.is_current]
 
 
 def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
-    """Yield one entry per public update, or a placeholder entry for an incident that has none."""
     for public_incident in (*page.ongoing, *page.past):
-        incident = public_incident.incident
-        for update in public_incident.updates:
+        for index, entry in enumerate(public_incident.entries):
             yield FeedEntry(
-                key=update.pk,
-                anchor=f"update-{update.pk}",
-                title=f"{update.phase_label}: {public_incident.title}",
-                text=update.text,
-                published_at=update.created_at,
-                changed_at=update.corrected_at or update.created_at,
-            )
-        if not public_incident.updates:
-            changed_at = incident.resolved_at or incident.started_at
-            resolved_text = status_labels.PHASES[IncidentState.RESOLVED]
-            text = resolved_text if incident.resolved_at else status_labels.UPDATES_TO_FOLLOW
-            yield FeedEntry(
-                incident.pk, f"incident-{incident.pk}", public_incident.title, text, incident.started_at, changed_at
+                key=entry.key,
+                anchor=f"update-{entry.key}",
+                title=f"{entry.label}: {public_incident.title}",
+                text=entry.text,
+                published_at=entry.created_at,
+                changed_at=entry.corrected_at or entry.created_at,
+                is_current=index == 0 and public_incident.incident.resolved_at is None,
             )
 
 
@@ -64,4 +68,5 @@ def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:
             *format_announcement(maintenance),
             maintenance.created_at,
             maintenance.changed_at,
+            is_current=maintenance.stage(page.now) in ("ahead", "under_way"),
         )

@@ -1,7 +1,7 @@
 """The organisation's public status page: components, ongoing and past incidents, and maintenance.
 
-Reads only public updates, whether an incident is customer-visible, and probe measurements. It costs a constant eleven
-queries, and the response is cached for all readers for a few seconds.
+Reads only public updates, whether an incident is customer-visible, and probe measurements. It costs a constant number
+of queries, and the response is cached for all readers for a few seconds.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Prefetch, Q
+from django.db.models import Exists, F, OuterRef, Prefetch, Q
 from django.utils import timezone
 
 from apps.accounts.actors import Principal
@@ -22,13 +22,15 @@ from apps.accounts.permissions import may
 from apps.accounts.visibility import filter_visible_to
 from apps.communications import events, status_labels
 from apps.communications.maintenance.calendar import MaintenanceCalendar, get_calendar
-from apps.communications.models import Component, Maintenance, StatusPage, Update
+from apps.communications.models import Component, Maintenance, StatusPage, Subscription, Update
 from apps.communications.status_page.components import (
     HISTORY_PERIOD,
     WORST_FIRST,
     ComponentStatus,
     list_component_statuses,
 )
+from apps.communications.status_page.incident_entries import PublicEntry, get_open_periods, list_entries
+from apps.communications.updates.incident_status import OUTAGE_STATES
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident, IncidentImpact
@@ -39,19 +41,18 @@ from apps.timeline.entries import format_timestamp
 from apps.timeline.exceptions import NotFoundError
 from apps.timeline.models import Visibility
 
-MAX_INCIDENTS = 60
-
-
+MAX_PAST_INCIDENTS = 60  # open incidents are never limited
 MAX_INTRO_LENGTH = 1000
 
 
 @dataclass(frozen=True)
 class PublicIncident:
-    """An incident with its public updates, newest first. Without any, only the component's name is disclosed."""
+    """An incident with its entries, newest first. Without a public update, only the component's name is disclosed."""
 
     component_name: str
     incident: Incident
     updates: Sequence[Update]
+    entries: Sequence[PublicEntry]
 
     @property
     def affected_components(self) -> list[str]:
@@ -78,8 +79,8 @@ class PublicPage:
     ongoing: Sequence[PublicIncident]
     past: Sequence[PublicIncident]
     maintenance: MaintenanceCalendar
-    start: datetime
-    end: datetime
+    now: datetime
+    has_older_incidents: bool = False  # more than MAX_PAST_INCIDENTS were resolved in the period
     can_subscribe: bool = False  # email subscriptions are available
 
     @property
@@ -92,8 +93,16 @@ class PublicPage:
 
     @property
     def headline(self) -> str:
-        """The display text of the overall state."""
-        return status_labels.OVERALL_STATUS_LABELS[self.state]
+        """The overall state as text, with the components that are in this state."""
+        if self.state == "working":
+            return status_labels.ALL_OPERATIONAL
+        label = status_labels.OVERALL_STATUS_LABELS[self.state]
+        names = [component.name for component in self.components if component.state == self.state]
+        if len(names) > 2:
+            return f"{label}: {status_labels.MANY_COMPONENTS.format(count=len(names), total=len(self.components))}"
+        if len(names) == 2:
+            return f"{label}: {status_labels.TWO_COMPONENTS.format(*names)}"
+        return ": ".join([label, *names])
 
 
 def get_open_page(slug: str) -> StatusPage:
@@ -110,34 +119,37 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
     queryset = Component.objects.filter(organisation_id=page.organisation_id)
     components = list(queryset.select_related("environment__service"))
     component_names = {component.environment_id: component.name for component in components}
-    incidents = [
-        PublicIncident(component_names[incident.environment_id], incident, incident.public_updates)  # type: ignore[attr-defined]
-        for incident in _list_public_incidents(page, component_names, now)
-    ]
+    incidents = _list_public_incidents(page, component_names, now)
+    ongoing = [entry for entry in incidents if entry.incident.resolved_at is None]
+    past = [entry for entry in incidents if entry.incident.resolved_at]
     maintenance = get_calendar(page.organisation_id, now, since=now - HISTORY_PERIOD)
     return PublicPage(
         organisation=page.organisation,
         intro=page.intro,
         components=list_component_statuses(
-            components, [entry.incident for entry in incidents], maintenance.in_progress, now
+            components, [entry.incident for entry in ongoing], maintenance.in_progress, now
         ),
-        ongoing=[entry for entry in incidents if entry.incident.resolved_at is None],
-        past=[entry for entry in incidents if entry.incident.resolved_at],
+        ongoing=ongoing,
+        past=past[:MAX_PAST_INCIDENTS],
         maintenance=maintenance,
-        start=now - HISTORY_PERIOD,
-        end=now,
+        now=now,
+        has_older_incidents=len(past) > MAX_PAST_INCIDENTS,
         can_subscribe=page.mail_id is not None,
     )
 
 
-def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], now: datetime) -> list[Incident]:
-    """Return ongoing and recent incidents that are customer-visible or have a public update, newest first."""
+def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], now: datetime) -> list[PublicIncident]:
+    """Return the incidents that are customer-visible or have a public update.
+
+    All open incidents come first, newest first, followed by the most recently resolved ones.
+    """
     public_updates = Update.objects.filter(audience=Visibility.PUBLIC)
     incidents = Incident.objects.filter(organisation_id=page.organisation_id, environment_id__in=list(component_names))
-    incidents = incidents.filter(Q(resolved_at=None) | Q(started_at__gte=now - HISTORY_PERIOD))
     incidents = incidents.filter(Exists(public_updates.filter(incident=OuterRef("pk"))) | Q(externally_visible=True))
+    recently_resolved = incidents.filter(resolved_at__gte=now - HISTORY_PERIOD).order_by("-resolved_at")
+    incidents = incidents.filter(Q(resolved_at=None) | Q(pk__in=recently_resolved[: MAX_PAST_INCIDENTS + 1]))
     incidents = incidents.prefetch_related(
-        Prefetch("updates", public_updates.order_by("-created_at"), to_attr="public_updates")
+        Prefetch("updates", public_updates.order_by("created_at"), to_attr="public_updates")
     )
     affected = (
         IncidentImpact.objects.filter(client=None)
@@ -145,7 +157,14 @@ def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], no
         .order_by("component__position", "component__name")
     )
     incidents = incidents.prefetch_related(Prefetch("affected", affected, to_attr="marked"))
-    return list(incidents.order_by("-started_at")[:MAX_INCIDENTS])
+    incidents = incidents.order_by(F("resolved_at").desc(nulls_first=True), "-started_at")
+    periods = get_open_periods(incidents)
+    public_incidents = []
+    for incident in incidents:
+        updates = incident.public_updates  # type: ignore[attr-defined]
+        entries = list_entries(incident, updates, periods[incident.pk])
+        public_incidents.append(PublicIncident(component_names[incident.environment_id], incident, updates, entries))
+    return public_incidents
 
 
 def get_configuration(organisation: Organisation) -> tuple[StatusPage, dict[Any, str]]:
@@ -184,9 +203,11 @@ def configure(
     page.save()
     # Remove only the components that this user can see; the others were not in their form.
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
-    Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
+    removed = Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
         environment__in=names
-    ).delete()
+    )
+    Subscription.objects.filter(components__component__in=removed).update(component_removed=True)
+    removed.delete()
     for position, (environment_id, name) in enumerate(names.items(), start=1):
         Component.objects.update_or_create(
             organisation=organisation, environment_id=environment_id, defaults={"name": name, "position": position}
@@ -203,7 +224,8 @@ def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
     """Serialize the current status, including a sentence that applications can display unchanged."""
     working_on = status_labels.ONGOING_INCIDENT.format(title=page.ongoing[0].title) if page.ongoing else ""
     return {
-        "state": page.state,
+        "state": "failing" if page.state in OUTAGE_STATES else page.state,
+        "label": page.headline,
         "notice": working_on or f"{page.headline}.",
         "url": page_url,
         "incidents": [_serialize_incident(entry, page_url) for entry in page.ongoing],
@@ -227,7 +249,7 @@ def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str,
 
 
 def _serialize_incident(entry: PublicIncident, page_url: str) -> dict[str, Any]:
-    latest_update = entry.updates[0] if entry.updates else None
+    latest_update = entry.entries[0] if entry.updates else None
     return {
         "id": str(entry.incident.pk),
         "title": entry.title,

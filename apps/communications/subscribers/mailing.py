@@ -22,7 +22,6 @@ from apps.communications.models import (
     Notification,
     NotifiedIncident,
     StatusPage,
-    SubscribedComponent,
     Subscription,
     Update,
 )
@@ -132,8 +131,7 @@ def _build_page_subscriber_filter(update: Update) -> Q:
         or not components.exists()
     ):
         return Q(pk__in=[])
-    selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
-    follows_component = ~Exists(selections) | Exists(selections.filter(component__in=components))
+    follows_component = subscriptions.build_component_filter(components)
     return Q(link=None, person=None) & (Q(incident=update.incident) | Q(incident=None) & follows_component)
 
 

@@ -6,11 +6,11 @@ from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.urls import reverse
 
 from apps.communications.maintenance.calendar import format_announcement
-from apps.communications.models import Maintenance, Route, RouteTiming, StatusPage, SubscribedComponent, Subscription
+from apps.communications.models import Maintenance, Route, RouteTiming, StatusPage, Subscription
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import enqueue
 from apps.communications.subscribers import subscriptions
@@ -76,12 +76,9 @@ def _email_subscribers(maintenance: Maintenance, subject: str, text: str) -> int
 
 def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
     """Return the status page subscriptions that follow at least one affected component."""
-    selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
     affected_components = maintenance.components.values("component")
     queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
-    queryset = queryset.filter(
-        ~Exists(selections) | Exists(selections.filter(component__in=affected_components)), confirmed_at__isnull=False
-    )
+    queryset = queryset.filter(subscriptions.build_component_filter(affected_components), confirmed_at__isnull=False)
     return queryset.order_by("email")
 
 

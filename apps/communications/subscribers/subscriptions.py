@@ -5,12 +5,13 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection
 from datetime import timedelta
+from typing import Any
 from uuid import UUID
 
 from django.core.exceptions import ValidationError
 from django.core.validators import EmailValidator
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts import attempt_counter
@@ -155,11 +156,19 @@ def list_for_organisation(organisation: Organisation) -> QuerySet[Subscription]:
     return queryset.prefetch_related("components__component")
 
 
+def build_component_filter(components: QuerySet[Any, Any]) -> Q:
+    """Return a filter for the subscriptions that follow all components or at least one of `components`."""
+    selections = SubscribedComponent.objects.filter(subscription=OuterRef("pk"))
+    follows_all = Q(component_removed=False) & ~Exists(selections)
+    return follows_all | Exists(selections.filter(component__in=components))
+
+
 def describe_topic(subscription: Subscription) -> str:
     """Describe what a subscription covers: an incident, selected components or everything."""
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
-    return ", ".join(selection.component.name for selection in subscription.components.all()) or "all components"
+    names = ", ".join(selection.component.name for selection in subscription.components.all())
+    return names or ("removed components only" if subscription.component_removed else "all components")
 
 
 def delete_expired() -> int:
@@ -206,6 +215,8 @@ def _set_components(subscription: Subscription, component_ids: Collection[UUID])
     selected_ids = all_ids & set(component_ids)
     if subscription.incident_id or selected_ids == all_ids:
         selected_ids = set()
+    subscription.component_removed = False
+    subscription.save(update_fields=["component_removed"])
     subscription.components.exclude(component__in=selected_ids).delete()
     selections = [
         SubscribedComponent(

@@ -1,7 +1,7 @@
 """View model of an incident's stakeholder status page: summary, phases, affected components and updates.
 
-It uses only the incident's public fields, external updates and the external probe. Notes, summaries and reasons are
-never read, and no release is named.
+It uses only the incident's public fields, external updates, milestones and the external probe. Notes, summaries and
+reasons are never read, and no release is named.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from typing import Any
 from django.utils import timezone
 
 from apps.communications.models import Update
-from apps.communications.status_labels import PHASES
+from apps.communications.status_labels import ENDED_WHILE_FAILING, PHASES, STILL_OPEN
+from apps.communications.updates.milestones import SETBACKS, Milestone, list_milestones
 from apps.deployments.models import Deployment
 from apps.incidents import affected, events
 from apps.incidents.models import Incident
@@ -31,6 +32,8 @@ START_EVENT_BY_PHASE = {
     S.MONITORING: events.MONITORING_STARTED.name,
     S.RESOLVED: events.RESOLVED.name,
 }
+STATE_BY_SEVERITY = {"P0": "major_outage", "P1": "partial_outage", "P2": "degraded", "P3": "degraded"}
+OUTAGE_STATES = ("major_outage", "partial_outage")
 TIMELINE_PADDING = timedelta(minutes=2)
 
 
@@ -56,6 +59,18 @@ class ServiceImpact:
 
 
 @dataclass(frozen=True)
+class TimelineEntry:
+    """A posted update or a milestone. `anchor` is its element id; `milestone` is empty for an update."""
+
+    anchor: str
+    label: str
+    text: str
+    created_at: datetime
+    corrected_at: datetime | None = None
+    milestone: str = ""
+
+
+@dataclass(frozen=True)
 class IncidentStatus:
     """Everything shown on an incident's status page."""
 
@@ -67,6 +82,7 @@ class IncidentStatus:
     components: list[str]
     chart: ChartData
     updates: list[Update]
+    timeline: list[TimelineEntry]
     next_update_at: datetime | None
     overdue: bool
 
@@ -80,7 +96,7 @@ def build_status(
 ) -> IncidentStatus:
     """Build the status page of an incident. Expects its service and environment to be loaded.
 
-    Includes stakeholder and public updates, or only public ones if `public` is true.
+    Includes external updates and all milestones. With `public`, only public updates and no milestones of runs.
     """
     now = now or timezone.now()
     phase_starts = _get_phase_starts(incident)
@@ -88,19 +104,56 @@ def build_status(
     metrics, failing = chart.readings, chart.is_failing
     external_updates = incident.updates.exclude(audience=Visibility.INTERNAL).select_related("author")
     external_updates = external_updates.filter(audience=Visibility.PUBLIC) if public else external_updates
+    updates = list(external_updates.order_by("created_at"))
+    milestones = list_milestones(incident, include_runs=not public)
+    timeline = _build_timeline(updates, milestones)
     next_update_at = incident.next_update_at if incident.state != S.RESOLVED else None
     return IncidentStatus(
         incident=incident,
         phases=_build_phases(incident, phase_starts),
         impact_text=format_error_rate(metrics.error_percent) if failing and not incident.resolved_at else "",
-        phase_text=PHASES[S(incident.state)],
+        phase_text=_get_phase_text(incident, milestones),
         affected=_build_impact(incident, phase_starts, _get_component_state(incident, metrics, failing), now),
         components=affected.get_affected_names(incident).components,
         chart=chart,
-        updates=list(external_updates.order_by("created_at" if oldest_first else "-created_at")),
+        updates=updates,
+        timeline=timeline if oldest_first else timeline[::-1],
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),
     )
+
+
+def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[TimelineEntry]:
+    """Merge updates and milestones, oldest first. A resolution update replaces the milestone directly before it."""
+    sources: list[Update | Milestone] = [*milestones, *updates]
+    timeline: list[TimelineEntry] = []
+    for source in sorted(sources, key=lambda source: source.created_at):
+        if isinstance(source, Milestone):
+            anchor = f"milestone-{source.number}"
+            timeline.append(TimelineEntry(anchor, source.label, source.text, source.created_at, milestone=source.name))
+            continue
+        if source.phase == S.RESOLVED and timeline and timeline[-1].milestone == "resolved":
+            timeline.pop()
+        anchor = f"update-{source.pk}"
+        timeline.append(TimelineEntry(anchor, source.phase_label, source.text, source.created_at, source.corrected_at))
+    return timeline
+
+
+def _get_phase_text(incident: Incident, milestones: list[Milestone]) -> str:
+    """Return the sentence under the title. A delayed or failed run takes precedence over the phase's description."""
+    latest = milestones[-1] if milestones else None
+    if latest and latest.name in SETBACKS and incident.state != S.RESOLVED:
+        return f"{latest.text} {STILL_OPEN}"
+    if incident.state == S.RESOLVED and _was_resolved_while_failing(milestones):
+        return ENDED_WHILE_FAILING
+    return PHASES[S(incident.state)]
+
+
+def _was_resolved_while_failing(milestones: list[Milestone]) -> bool:
+    resolutions = [
+        milestone.name for milestone in milestones if milestone.name in ("resolved", "resolved_while_failing")
+    ]
+    return resolutions[-1:] == ["resolved_while_failing"]
 
 
 def _get_suspect_release(incident: Incident) -> Deployment | None:
@@ -140,7 +193,7 @@ def _build_impact(incident: Incident, phase_starts: dict[str, datetime], state: 
         phase_starts.get(events.MONITORING_STARTED.name) if incident.state in (S.MONITORING, S.RESOLVED) else None
     )
     until = incident.resolved_at or now
-    is_outage = incident.severity in ("P0", "P1")
+    is_outage = STATE_BY_SEVERITY[incident.severity] in OUTAGE_STATES
     segments = [{"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}]
     if recovering_since:
         segments.append({"state": "partly", "since": recovering_since, "until": until})
@@ -155,4 +208,4 @@ def _get_component_state(incident: Incident, metrics: Readings, failing: bool) -
     is_measured = metrics.error_percent is not None and not metrics.stale
     if incident.state == S.MONITORING or (incident.state == S.ROLLING_BACK and is_measured and not failing):
         return "recovering"
-    return "failing" if incident.severity in ("P0", "P1") else "degraded"
+    return STATE_BY_SEVERITY[incident.severity]

@@ -17,6 +17,7 @@ from apps.accounts.pickers.registry import get_picker
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.communications.models import Component, RouteTiming, StatusPage
 from apps.communications.outbox.formats import is_email_provider, supports_notifications
+from apps.communications.status_page.logo import MAX_LOGO_BYTES, MAX_LOGO_KILOBYTES, MEDIA_TYPES, validate_logo
 from apps.deployments.models import Environment
 from apps.incidents.models import Client, Severity
 from apps.incidents.states import IncidentState
@@ -120,7 +121,7 @@ class ChannelMentionForm(forms.Form):
 
 
 class StatusPageForm(forms.Form):
-    """Status page settings: whether it is public, and the component name of each environment."""
+    """Status page settings: whether it is public, its logo, and the component name of each environment."""
 
     open = forms.BooleanField(label="Make the status page public", required=False)
     words = forms.CharField(
@@ -134,10 +135,28 @@ class StatusPageForm(forms.Form):
         empty_label="None (subscriptions disabled)",
     )
 
+    logo = forms.FileField(
+        label="Logo",
+        required=False,
+        allow_empty_file=True,  # rejected by clean_logo(), like any other file that is not an image
+        widget=forms.FileInput(attrs={"accept": ",".join(MEDIA_TYPES)}),
+        help_text=f"A PNG, JPEG or WebP image of up to {MAX_LOGO_KILOBYTES} KB. It is shown 40 pixels high.",
+    )
+    remove_logo = forms.BooleanField(label="Remove the current logo", required=False)
+
     def __init__(
-        self, data: Any, *, page: StatusPage, environments: Iterable[Environment], names: dict[Any, str]
+        self,
+        data: Any,
+        files: Any,
+        *,
+        page: StatusPage,
+        environments: Iterable[Environment],
+        names: dict[Any, str],
+        has_logo: bool,
     ) -> None:
-        super().__init__(data, initial={"open": page.open, "words": page.intro, "mail": page.mail_id})
+        super().__init__(data, files, initial={"open": page.open, "words": page.intro, "mail": page.mail_id})
+        if not has_logo:
+            del self.fields["remove_logo"]
         connections = Connection.objects.active_in(page.organisation_id)
         email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
         field = self.fields["mail"]
@@ -153,6 +172,17 @@ class StatusPageForm(forms.Form):
                 initial=names.get(environment.pk, "" if names or page.pk is None else environment.service.name),
                 help_text="Public component name. Leave blank to hide this environment.",
             )
+
+    def clean_logo(self) -> bytes | None:
+        """Return the content of the uploaded image, or None if no file was chosen."""
+        if (upload := self.cleaned_data["logo"]) is None:
+            return None
+        content: bytes = upload.read(MAX_LOGO_BYTES + 1)
+        try:
+            validate_logo(content)
+        except ApplicationError as error:
+            raise forms.ValidationError(error.message, code=error.code) from error
+        return content
 
     def get_page_kwargs(self, order: Iterable[Environment]) -> dict[str, Any]:
         """Return the new settings, with components in `order`. Environments not on the form keep their names."""

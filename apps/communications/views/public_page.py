@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import base64
 from typing import Any
 
 from django.conf import settings
 from django.contrib import messages
 from django.contrib.auth.decorators import login_not_required
+from django.db import transaction
 from django.db.models import Max
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import redirect, render
@@ -22,16 +24,22 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import search_list
 from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications import status_labels
 from apps.communications.maintenance.calendar import render_ical
+from apps.communications.models import StatusPage, StatusPageLogo
+from apps.communications.status_page import logo
 from apps.communications.status_page import public_page as public
 from apps.communications.status_page.feed import list_entries
 from apps.communications.status_page.public_page import serialize_banner
+from apps.communications.status_page.uptime import list_histories
 from apps.communications.views.forms import StatusPageForm
+from apps.timeline.exceptions import NotFoundError
 from apps.timeline.models import Event, Visibility
 
 CACHE_MAX_AGE_SECONDS = 10
 MAX_MEASUREMENT_AGE_SECONDS = 20  # the ETag changes at least this often
-MAX_FEED_ENTRIES = 50
+LOGO_MAX_AGE_SECONDS = 3600
+XML_NONCHARACTERS = dict.fromkeys((0xFFFE, 0xFFFF))  # either would make the whole feed unparseable
 EMBED_SNIPPET = '<script async src="{}" data-status="{}"></script>'  # for the organisation's applications
 
 
@@ -41,7 +49,7 @@ def _compute_etag(request: HttpRequest, slug: str) -> str:
     external_events = Event.objects.filter(organisation_id=page.organisation_id).exclude(visibility=Visibility.INTERNAL)
     latest_seq = external_events.aggregate(newest=Max("seq"))["newest"] or 0
     time_bucket = timezone.now().timestamp() // MAX_MEASUREMENT_AGE_SECONDS
-    return f'"{latest_seq}-{page.changed_at.timestamp():.0f}-{time_bucket:.0f}"'
+    return f'"{latest_seq}-{page.changed_at.timestamp():.6f}-{time_bucket:.0f}"'
 
 
 @login_not_required
@@ -51,7 +59,14 @@ def public_page(request: HttpRequest, slug: str) -> HttpResponse:
     """Render the public status page. The response is identical for all visitors, so shared caches can serve it."""
     status_page = public.get_open_page(slug)
     timezone.activate(get_organisation_time_zone(status_page.organisation))
-    context = {"page": public.build_page(status_page), "slug": slug, "now": timezone.now()}
+    page = public.build_page(status_page)
+    context = {
+        "page": page,
+        "histories": list_histories(page),
+        "logo_url": logo.get_logo_path(page.organisation),
+        "slug": slug,
+        "now": page.now,
+    }
     return _add_cache_headers(render(request, "communications/public.html", context))
 
 
@@ -96,6 +111,20 @@ def public_banner(request: HttpRequest, slug: str) -> HttpResponse:
     return _add_cache_headers(response)
 
 
+@login_not_required
+@require_GET
+def public_logo(request: HttpRequest, slug: str) -> HttpResponse:
+    """Serve the logo with headers that stop browsers from treating it as anything but an image."""
+    stored_logo = StatusPageLogo.objects.filter(organisation=public.get_open_page(slug).organisation).first()
+    if stored_logo is None:
+        raise NotFoundError("This status page has no logo.")
+    response = HttpResponse(bytes(stored_logo.content), content_type=stored_logo.media_type)
+    response["Content-Security-Policy"] = "sandbox; default-src 'none'"
+    response["X-Content-Type-Options"] = "nosniff"
+    patch_cache_control(response, public=True, max_age=LOGO_MAX_AGE_SECONDS)
+    return response
+
+
 @require_http_methods(["GET", "POST"])
 def edit_page(request: Request) -> HttpResponse:
     """Open or close the status page and choose its components."""
@@ -116,9 +145,17 @@ def edit_page(request: Request) -> HttpResponse:
         if request.POST
         else search_results
     )
-    form = StatusPageForm(request.POST or None, page=page, environments=form_environments, names=component_names)
+    stored_logo = StatusPageLogo.objects.filter(organisation=request.organisation).first()
+    form = StatusPageForm(
+        request.POST or None,
+        request.FILES or None,
+        page=page,
+        environments=form_environments,
+        names=component_names,
+        has_logo=stored_logo is not None,
+    )
     if form.is_valid():
-        saved_page = public.configure(request.organisation, by=request.person, **form.get_page_kwargs(environments))
+        saved_page = _save_settings(request, form, form.get_page_kwargs(environments))
         messages.success(
             request,
             "Settings saved. The status page is public."
@@ -132,26 +169,48 @@ def edit_page(request: Request) -> HttpResponse:
         "page": page,
         "page_url": _get_page_url(slug),
         "environments": search_results,
+        "logo_preview": _build_data_url(stored_logo) if stored_logo else "",
     }
     context["snippet"] = EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug)
     return render(request, "communications/edit_public.html", context, status=422 if form.errors else 200)
 
 
+@transaction.atomic
+def _save_settings(request: Request, form: StatusPageForm, page_kwargs: dict[str, Any]) -> StatusPage:
+    page = public.configure(request.organisation, by=request.person, **page_kwargs)
+    if content := form.cleaned_data["logo"]:
+        logo.set_logo(request.organisation, content, by=request.person)
+    elif form.cleaned_data.get("remove_logo"):
+        logo.remove_logo(request.organisation, by=request.person)
+    return page
+
+
+def _build_data_url(stored_logo: StatusPageLogo) -> str:
+    """Inline the logo for the preview, because its URL works only while the page is public."""
+    return f"data:{stored_logo.media_type};base64,{base64.b64encode(stored_logo.content).decode()}"
+
+
 def _render_feed(slug: str, feed_class: type[SyndicationFeed], filename: str, content_type: str) -> HttpResponse:
     page, page_url = public.build_page(public.get_open_page(slug)), _get_page_url(slug)
     feed = feed_class(
-        title=f"{page.organisation.name} status", link=page_url, feed_url=f"{page_url}{filename}", description=""
+        title=f"{page.organisation.name} status",
+        link=page_url,
+        feed_url=f"{page_url}{filename}",
+        description=status_labels.FEED_DESCRIPTION.format(name=page.organisation.name),
+        author_name=page.organisation.name,
     )
-    for entry in list_entries(page)[:MAX_FEED_ENTRIES]:
+    for entry in list_entries(page):
         feed.add_item(
             title=entry.title,
             link=f"{page_url}#{entry.anchor}",
-            description=entry.text,
+            description=entry.html,
             unique_id=f"urn:uuid:{entry.key}",
+            unique_id_is_permalink=False,
             pubdate=entry.published_at,
             updateddate=entry.changed_at,
         )
-    return _add_cache_headers(HttpResponse(feed.writeString("utf-8"), content_type=content_type))
+    xml = feed.writeString("utf-8").translate(XML_NONCHARACTERS)
+    return _add_cache_headers(HttpResponse(xml, content_type=content_type))
 
 
 def _get_page_url(slug: str) -> str:

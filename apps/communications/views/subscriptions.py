@@ -58,7 +58,13 @@ def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
         return _make_private(render(request, "communications/unsubscribed.html"))
     selected_ids = list(subscription.components.values_list("component_id", flat=True))
     form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), selected_ids=selected_ids)
-    context = {"subscription": subscription, "form": form, "token": word, "was_saved": "kept" in request.GET}
+    context = {
+        "subscription": subscription,
+        "form": form,
+        "token": word,
+        "was_saved": "kept" in request.GET,
+        "follows_nothing": subscription.component_removed and not selected_ids,
+    }
     return _make_private(render(request, "communications/subscription.html", context))
 
 
@@ -80,6 +86,7 @@ def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **t
     form, status = SubscribeForm(request.POST or None, components=components), 200
     context = {
         "organisation_name": organisation.name,
+        "feed_slug": None if target.get("link") else organisation.slug,
         "form": form,
         "return_url": _get_return_url(organisation, target),
         **target,

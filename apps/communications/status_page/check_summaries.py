@@ -1,0 +1,53 @@
+"""Rolls up the synthetic checks of status page components into one row per day."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time
+
+from django.db.models import OuterRef, Subquery, Sum
+from django.db.models.functions import TruncDate
+
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.checks.models import ProbeRound
+from apps.communications.models import Component, DailyCheckSummary
+from apps.communications.status_page.components import HISTORY_PERIOD
+from apps.timeline.clock import database_now
+
+
+def summarise_checks() -> int:
+    """Update each component's summaries from its latest one onwards, and delete expired ones. Idempotent.
+
+    Returns the number of rows written.
+    """
+    oldest_date = (database_now() - HISTORY_PERIOD).date()
+    DailyCheckSummary.objects.filter(date__lt=oldest_date).delete()
+    summaries = DailyCheckSummary.objects.filter(environment=OuterRef("environment")).order_by("-date")
+    components = Component.objects.select_related("organisation").annotate(
+        latest_date=Subquery(summaries.values("date")[:1])
+    )
+    return sum(_summarise_component(component, component.latest_date or oldest_date) for component in components)
+
+
+def _summarise_component(component: Component, since: date) -> int:
+    zone = get_organisation_time_zone(component.organisation)
+    rounds = ProbeRound.objects.filter(
+        environment=component.environment_id, at__gte=datetime.combine(since, time.min, zone), requests__gt=0
+    )
+    totals = rounds.values_list(TruncDate("at", tzinfo=zone)).annotate(Sum("requests"), Sum("failures"))
+    summaries = [
+        DailyCheckSummary(
+            organisation_id=component.organisation_id,
+            environment_id=component.environment_id,
+            date=day,
+            requests=requests,
+            failures=failures,
+        )
+        for day, requests, failures in totals
+    ]
+    DailyCheckSummary.objects.bulk_create(
+        sorted(summaries, key=lambda summary: summary.date),  # one lock order for concurrent workers
+        update_conflicts=True,
+        unique_fields=["environment", "date"],
+        update_fields=["requests", "failures"],
+    )
+    return len(summaries)

@@ -1,0 +1,187 @@
+"""The 90-day history of status page components: each day's state and the uptime percentage.
+
+A day has data if an incident or maintenance was published for it, or if synthetic checks confirm that it was healthy.
+Uptime is the share of those days not spent in a published partial or major outage. Days without data are left out.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from itertools import groupby
+from uuid import UUID
+
+from django.contrib.postgres.aggregates import ArrayAgg
+from django.db.models import Exists, F, OuterRef, Q
+
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications import status_labels
+from apps.communications.models import DailyCheckSummary, PublicUpdateWaiver, Update
+from apps.communications.status_page.components import HISTORY_DAYS, WORST_FIRST, ComponentStatus
+from apps.communications.status_page.incident_entries import get_open_periods
+from apps.communications.status_page.public_page import PublicPage
+from apps.communications.updates.incident_status import OUTAGE_STATES, STATE_BY_SEVERITY
+from apps.communications.updates.unannounced_incidents import SERIOUS_SEVERITIES
+from apps.incidents.models import Incident
+from apps.timeline.models import Visibility
+
+NO_DATA = "no_data"
+UNPUBLISHED = "unknown"  # a serious incident that is not disclosed, but prevents the day from counting as up
+
+
+@dataclass(frozen=True)
+class Disruption:
+    """A period during which a component was not operational."""
+
+    state: str
+    since: datetime
+    until: datetime
+
+
+@dataclass(frozen=True)
+class Day:
+    """A calendar day in the organisation's time zone. The current day ends now."""
+
+    date: date
+    since: datetime
+    until: datetime
+
+
+@dataclass(frozen=True)
+class DayRange:
+    """Consecutive days with the same state. `offset` is the number of days since the start of the history."""
+
+    state: str
+    offset: int
+    length: int
+    first: date
+    last: date
+
+    @property
+    def label(self) -> str:
+        return status_labels.DAY_STATES[self.state]
+
+
+@dataclass(frozen=True)
+class ComponentHistory:
+    """A component with its history. `uptime_percent` is None if no synthetic check ran or no day has data."""
+
+    component: ComponentStatus
+    ranges: Sequence[DayRange]
+    uptime_percent: float | None
+    day_counts: Counter[str]
+
+    @property
+    def days_with_data(self) -> int:
+        return HISTORY_DAYS - self.day_counts[NO_DATA]
+
+    @property
+    def summary(self) -> list[tuple[str, int]]:
+        """The label and number of days of each state that occurs, as the text alternative of the bar."""
+        labels = status_labels.DAY_STATES
+        return [(label, self.day_counts[state]) for state, label in labels.items() if self.day_counts[state]]
+
+
+def list_histories(page: PublicPage) -> list[ComponentHistory]:
+    """Return the history of each of the page's components. Three queries."""
+    days = _list_days(page.now, get_organisation_time_zone(page.organisation))
+    environment_ids = [component.environment_id for component in page.components]
+    disruptions = _get_incident_disruptions(environment_ids, days[0].since, page.now)
+    for maintenance in (*page.maintenance.in_progress, *page.maintenance.past):
+        until = min(maintenance.ends_at, maintenance.cancelled_at or page.now)
+        for affected in maintenance.components.all() if maintenance.starts_at < until else ():
+            disruption = Disruption("maintenance", maintenance.starts_at, until)
+            disruptions[affected.component.environment_id].append(disruption)
+    checked_dates = _get_checked_dates(environment_ids, days[0].date)
+    return [
+        _build_history(component, days, disruptions[component.environment_id], checked_dates[component.environment_id])
+        for component in page.components
+    ]
+
+
+def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
+    """Return the days of the history, oldest first. Bounds are in UTC, so that lengths are right across DST changes."""
+    today = now.astimezone(zone).date()
+    dates = [today - timedelta(days=age) for age in reversed(range(HISTORY_DAYS))]
+    starts = [datetime.combine(day, time.min, zone).astimezone(UTC) for day in dates]
+    return [Day(*bounds) for bounds in zip(dates, starts, [*starts[1:], now], strict=True)]
+
+
+def _get_incident_disruptions(
+    environment_ids: Collection[UUID], since: datetime, now: datetime
+) -> dict[UUID, list[Disruption]]:
+    """Return the disruptions by environment id. Covers all incidents, not only those that the page lists."""
+    public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
+    is_waived = Exists(PublicUpdateWaiver.objects.filter(incident=OuterRef("pk")))
+    incidents = (
+        Incident.objects.filter(Q(resolved_at=None) | Q(resolved_at__gte=since), environment__in=environment_ids)
+        .annotate(is_public=Exists(public_updates) | Q(externally_visible=True))
+        .filter(Q(is_public=True) | Q(severity__in=SERIOUS_SEVERITIES) & ~is_waived)
+        .only("organisation", "environment", "severity", "started_at", "resolved_at")
+    )
+    periods = get_open_periods(incidents)
+    disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
+    for incident in incidents:
+        state = STATE_BY_SEVERITY[incident.severity] if incident.is_public else UNPUBLISHED
+        disruptions[incident.environment_id] += [
+            Disruption(state, period.since, period.until or now) for period in periods[incident.pk]
+        ]
+    return disruptions
+
+
+def _get_checked_dates(environment_ids: Collection[UUID], since: date) -> dict[UUID, dict[date, bool]]:
+    """Return, by environment id and date, whether that day's error rate was within the environment's threshold."""
+    is_healthy = Q(failures__lte=F("requests") * F("environment__error_limit_percent") / 100.0)
+    rows = (
+        DailyCheckSummary.objects.filter(environment__in=environment_ids, date__gte=since)
+        .values_list("environment")
+        .annotate(healthy=ArrayAgg("date", filter=is_healthy), failing=ArrayAgg("date", filter=~is_healthy))
+    )
+    checked_dates: dict[UUID, dict[date, bool]] = defaultdict(dict)
+    for environment_id, healthy, failing in rows:
+        checked_dates[environment_id] = dict.fromkeys(healthy or (), True) | dict.fromkeys(failing or (), False)
+    return checked_dates
+
+
+def _build_history(
+    component: ComponentStatus, days: Sequence[Day], disruptions: Sequence[Disruption], checked_dates: dict[date, bool]
+) -> ComponentHistory:
+    if component.state == "working":  # today's summary may not exist yet
+        checked_dates = {days[-1].date: True} | checked_dates
+    states, counted_time = [], timedelta()
+    for day in days:
+        day_states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
+        day_states.add("working" if checked_dates.get(day.date) else UNPUBLISHED)
+        state = min(day_states, key=WORST_FIRST.index)
+        states.append(NO_DATA if state == UNPUBLISHED else state)
+        if state != UNPUBLISHED:
+            counted_time += day.until - day.since
+    uptime_percent = None
+    if checked_dates and counted_time:
+        outages = [disruption for disruption in disruptions if disruption.state in OUTAGE_STATES]
+        downtime = _sum_without_overlap(outages, days[0].since, days[-1].until)
+        # Round down, so that a short outage is never shown as 100%.
+        uptime_percent = math.floor(10_000 * (1 - downtime / counted_time)) / 100
+    return ComponentHistory(component, _group_days(days, states), uptime_percent, Counter(states))
+
+
+def _sum_without_overlap(disruptions: Iterable[Disruption], since: datetime, until: datetime) -> timedelta:
+    total, counted_until = timedelta(), since
+    for disruption in sorted(disruptions, key=lambda disruption: disruption.since):
+        start, end = max(disruption.since, counted_until), min(disruption.until, until)
+        if start < end:
+            total, counted_until = total + (end - start), end
+    return total
+
+
+def _group_days(days: Sequence[Day], states: Sequence[str]) -> list[DayRange]:
+    """Merge consecutive days with the same state, which keeps a page with many components small."""
+    ranges, offset = [], 0
+    for state, group in groupby(states):
+        length = len(list(group))
+        ranges.append(DayRange(state, offset, length, days[offset].date, days[offset + length - 1].date))
+        offset += length
+    return ranges
