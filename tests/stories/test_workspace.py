@@ -23,6 +23,7 @@ def test_main_actions_are_on_first_screen_and_draft_survives(cast: DemoUsers) ->
 
     action_bar.get_by_role("link", name="Add note").click()
     page.keyboard.type(DRAFT)
+    page.get_by_label("Message").blur()
     action_bar.get_by_role("link", name="Post update").click()
     page.reload()
     expect(page.get_by_label("Message")).to_have_value(DRAFT)

@@ -11,6 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, EnvironmentConnection
 from apps.incidents import affected
+from apps.incidents.health import format_percent
 from apps.incidents.models import Incident
 from apps.incidents.page.chart import get_current_readings as get_probe_metrics
 from apps.incidents.page.situation import find_rollback_target, rank_suspects
@@ -202,7 +203,7 @@ def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
         return FormattedMeasurement(
             problem="Could not fetch the error rate: no connected provider or synthetic check reports it."
         )
-    return FormattedMeasurement(f"{probe_metrics.error_percent:.3g}%")
+    return FormattedMeasurement(format_percent(probe_metrics.error_percent))
 
 
 def _run_provider_check(link: EnvironmentConnection, check: str) -> CheckResult:

@@ -188,7 +188,7 @@ def _build_error_note(health: ChartData) -> dict[str, str]:
     """Return a note for the live version while its requests are failing."""
     if not health.is_failing:
         return {}
-    return {"note": f"{health.readings.error_percent:.0f}% error rate", "note_tone": "broken"}
+    return {"note": "Error rate above threshold", "note_tone": "broken"}
 
 
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
@@ -324,8 +324,9 @@ def _describe_error_rate(health: ChartData) -> str:
     """Describe the service's current error rate, since completed steps do not prove that it is healthy."""
     if health.readings.error_percent is None or health.readings.stale:
         return "No current error rate data. Verify the service manually."
-    rate_text = f"{health.readings.error_percent:.3g}% (threshold {health.limit:g}%)."
-    return f"However, the error rate is still {rate_text}" if health.is_failing else f"The error rate is {rate_text}"
+    if health.is_failing:
+        return "However, the error rate is still above the threshold."
+    return "The error rate is within the threshold."
 
 
 def _is_progressing(step: Step) -> bool:
@@ -354,8 +355,8 @@ def _describe_error_trend(health: ChartData) -> str:
     ):
         return ""
     if current_percent <= health.limit:
-        return f"The error rate is back below the threshold: {current_percent:.1f}%, down from {peak_percent:.1f}%."
-    return f"The error rate is falling: {current_percent:.1f}%, down from {peak_percent:.1f}%."
+        return "The error rate is back below the threshold."
+    return "The error rate is falling."
 
 
 def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
