@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
-from apps.communications.chat import commands, incident_forms
+from apps.communications.chat import commands, incident_forms, interactions
 from apps.communications.models import ChatAccount, Update
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents.models import Incident, Note
@@ -92,6 +92,12 @@ def test_expired_trigger_keeps_text_and_can_be_retried(slack):
     (action,) = list_button_actions(response)
     slack.send(slack.act("press", message=response, channel="general", action=action, user=slack.user(MIA)))
     assert slack.inputs["title"]["initial_value"] == "Links fail"
+
+
+def test_command_is_answered_if_slack_hangs(slack, monkeypatch):
+    monkeypatch.setattr(interactions, "OPEN_DIALOG_TIMEOUT_SECONDS", 0.1)
+    slack.simulators.inject_fault("hang_before", slug="slack", path="views.open")
+    assert list_button_actions(slack.run("declare Links fail")) == ["command:declare"]
 
 
 def test_overlong_command_is_rejected_with_its_text(slack, incident):
