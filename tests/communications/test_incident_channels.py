@@ -39,7 +39,7 @@ def list_incident_channels(slack):
     return [channel for channel in slack.state["channels"].values() if channel["name"].startswith("inc-")]
 
 
-def test_incident_links_to_its_thread_by_default(slack, environment):
+def test_incident_links_to_its_thread_by_default(slack, environment, ian, browser_for):
     incident = IncidentFactory(environment=environment)
     assert incident_channels.get_chat_link(incident) is None
     slack.simulators.inject_fault("reset_after", slug="slack", path="chat.postMessage")
@@ -48,6 +48,7 @@ def test_incident_links_to_its_thread_by_default(slack, environment):
     run_workers()
     (root,) = slack.list_messages()
     assert incident_channels.get_chat_link(incident).url.endswith(root["ts"])
+    assert root["ts"] in browser_for(ian).get(incident.get_absolute_url(), {"tab": "details"}).content.decode()
     assert list_incident_channels(slack) == []
 
 
