@@ -76,7 +76,7 @@ FAILED_STEP = make_step(2, "failed", message="refused")
 
 
 @pytest.mark.parametrize(
-    ("view", "decision"),
+    ("snapshot", "decision"),
     [
         (make_run(make_on_step(), FAILED_STEP, make_off_step()), BeginStep(3)),
         (make_run(make_on_step(), FAILED_STEP, make_off_step("running")), Send(3, "")),
