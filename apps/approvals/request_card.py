@@ -11,6 +11,7 @@ from uuid import UUID
 from django.conf import settings
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels, serialize_deadlines
@@ -82,10 +83,11 @@ def _serialize_vote(vote: Vote) -> dict[str, Any]:
     }
 
 
-def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
-    """Return the viewer-independent card context: countdown, slots with votes, escalation, rule and requester.
+def build_card(approval_request: ApprovalRequest, viewer: Person | None = None) -> dict[str, Any]:
+    """Return the card context: countdown, slots with votes, escalation, rule and requester.
 
-    Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes.
+    Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes. `viewer` only
+    affects whom the card advises to call.
     """
     votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.all()}
     slots = list(approval_request.vote_source.slots.all())
@@ -106,7 +108,9 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
         "break_glass": approval_request.break_glass,
         "pre_approval": approval_request.pre_approval,
-        "unreachable": find_unreachable(approval_request) if approval_request.state == "open" and slots else None,
+        "unreachable": find_unreachable(approval_request, viewer=viewer)
+        if approval_request.state == "open" and slots
+        else None,
     }
 
 

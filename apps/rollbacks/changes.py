@@ -22,7 +22,7 @@ class Effect(TextChoices):
 
     CHANGED = "changed", "Changed, left in place"
     PARTIAL = "partial", "Partially changed, left in place"
-    MANUAL = "manual", "Completed manually"
+    MANUAL = "manual", "Marked as done, not verified"
     UNKNOWN = "unknown", "Outcome unknown"
     UNDONE = "undone", "Changed, then reverted"
     UNCHANGED = "unchanged", "Not changed"
@@ -49,7 +49,7 @@ def get_changes(steps: Sequence[Step], plan: PlanDocument) -> list[Change]:
     """Return the effect of every step except checks, approval gates and messages."""
     planned = {entry["position"]: entry for entry in plan["steps"]}
     changes = {
-        step.position: _get_change(step, planned[step.position])
+        step.position: get_step_change(step, planned[step.position])
         for step in steps
         if step.kind in CHANGING_KINDS and step.role not in MESSAGE_ROLES
     }
@@ -109,7 +109,13 @@ def has_run(step: Step) -> bool:
     return bool(step.attempts.all()) if step.kind == "action" else step.started_at is not None
 
 
-def _get_change(step: Step, planned: StepSpec) -> Change:
+def is_marked_done(step: Step) -> bool:
+    """Return whether an action succeeded only because operators marked it as done, without verification."""
+    is_verified = step.indicators.get("serving", {}).get("state") == "done"
+    return step.kind == "action" and step.state == StepState.SUCCEEDED and not is_verified
+
+
+def get_step_change(step: Step, planned: StepSpec) -> Change:
     """Derive a step's effect from its state and attempts."""
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
@@ -125,7 +131,7 @@ def _get_change(step: Step, planned: StepSpec) -> Change:
         effect = Effect.UNKNOWN
     elif step.state == StepState.SUCCEEDED:
         nothing_to_do = not attempts and set(planned["parts"]) <= set(step.baseline.get("already", []))
-        effect = Effect.UNCHANGED if nothing_to_do else Effect.CHANGED
+        effect = Effect.MANUAL if is_marked_done(step) else Effect.UNCHANGED if nothing_to_do else Effect.CHANGED
     elif ambiguous or (applied and step.applied_at):  # every request was accepted, but verification did not pass
         effect = Effect.UNKNOWN
     else:

@@ -49,7 +49,7 @@ class EffectSummary:
     def facts(self) -> list[tuple[str, str, datetime | None]]:
         """Return (label, steps, deadline) tuples for the one-line summary in pages and messages."""
         running_facts = [
-            ("still running", _format_steps([request.position]), request.until)
+            ("still running", format_steps([request.position]), request.until)
             for request in self.in_flight
             if request.until
         ]
@@ -64,9 +64,9 @@ class EffectSummary:
             ("undone", self.put_back),
             ("not completed", self.not_applied),
         )
-        group_facts = [(label, _format_steps(positions), None) for label, positions in groups if positions]
+        group_facts = [(label, format_steps(positions), None) for label, positions in groups if positions]
         verified = [position for position in self.applied if position not in self.unverified]
-        return [("completed", _format_steps(verified) if verified else "none", None), *group_facts, *running_facts]
+        return [("completed", format_steps(verified) if verified else "none", None), *group_facts, *running_facts]
 
 
 GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", "not_applied")
@@ -116,7 +116,8 @@ def format_ranges(positions: Sequence[int]) -> str:
     )
 
 
-def _format_steps(positions: Sequence[int]) -> str:
+def format_steps(positions: Sequence[int]) -> str:
+    """Format positions with their noun: "step 2" or "steps 1, 3–5"."""
     return f"step{'' if len(positions) == 1 else 's'} {format_ranges(positions)}"
 
 
@@ -179,6 +180,7 @@ def load_uninterruptible_notice(rollback: Rollback) -> str:
 ATTEMPT_DISPLAY_STATES = {
     AttemptState.REJECTED: "failed",
     AttemptState.NOT_SENT: "failed",
+    AttemptState.RECONCILED_NOT_APPLIED: "failed",
     AttemptState.IN_FLIGHT: "running",
 }
 

@@ -27,6 +27,7 @@ from apps.playbooks import library, upkeep
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.plan_types import load_plan
@@ -112,8 +113,9 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
         return _get_start_approval_prompt(rollback, person, url)
     if rollback.state in ACTIVE_STATES and (approval_step := _get_step_approval_prompt(rollback, person)):
         return approval_step
-    if rollback.state == "needs_operator":
-        return NextStep("Action needed", rollback.reason, "needs_operator", "rollback", url, "Review step")
+    if rollback.state == "needs_operator" and (failure := load_summary(rollback)):
+        action = f"Review step {failure.step.position}"
+        return NextStep("Action needed", failure.brief, "needs_operator", "rollback", url, action)
     if rollback.state in ACTIVE_STATES:
         state_label = rollback.get_state_display()
         return NextStep(
@@ -169,7 +171,8 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
             url, action = fallback.url, f"Propose {fallback.name}"
         elif reproposal := find_reproposal(rollback, plan):
             url, action = reproposal.url, "Propose again"
-    return NextStep("Rollback failed", rollback.reason, "failed", "rollback", url, action)
+    failure = load_summary(rollback)
+    return NextStep("Rollback failed", failure.brief if failure else rollback.reason, "failed", "rollback", url, action)
 
 
 def describe_pending_cleanup(incident: Incident) -> str:

@@ -141,7 +141,22 @@ def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[
         if reference is None:
             return approval_request, f"/approvals/{approval_request['id']}/votes"
     rollback = lookup.resolve_rollback(portal, reference)
-    return {**rollback, "title": format_title(rollback)}, f"/rollbacks/{rollback['id']}/approvals"
+    subject = {**rollback, "title": format_title(rollback), "situation": _describe_situation(portal, rollback)}
+    return subject, f"/rollbacks/{rollback['id']}/approvals"
+
+
+def _describe_situation(portal: PortalClient, rollback: dict[str, Any]) -> list[str]:
+    """Return the incident that a rollback is for, the version that is live now and the error rate."""
+    incident = portal.get(f"/incidents/{rollback['incident']}")
+    environments = portal.get(f"/services/{rollback['service']}")["environments"]
+    live = next((entry["live"] for entry in environments if entry["name"] == rollback["environment"]), None)
+    live_text = f"{live['version']}{'' if live['is_current'] else ' (not recently confirmed)'}" if live else "unknown"
+    error_percent = incident.get("error_percent")
+    return [
+        f"Incident: {lookup.format_incident(incident)}",
+        f"Live version: {live_text}",
+        f"Error rate: {'unknown (no recent data)' if error_percent is None else f'{error_percent:.3g}%'}",
+    ]
 
 
 def _format_request(approval_request: dict[str, Any]) -> str:
@@ -152,6 +167,7 @@ def _format_request(approval_request: dict[str, Any]) -> str:
 def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:
     """Yield what an approver should read: a rollback's steps and warnings, or the request's facts."""
     yield f"{subject['title']}, requested by {subject['requester']}"
+    yield from subject.get("situation", ())
     yield from (f"  {step['position']:2}  {step['name']}" for step in subject.get("steps", ()))
     yield from (f"  !   {finding['text']}" for finding in subject.get("findings", ()) if finding["level"] != "ok")
     yield from (f"  {fact['label']}: {fact['text']}" for fact in subject.get("facts", ()))

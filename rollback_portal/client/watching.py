@@ -104,7 +104,7 @@ class WatchTarget:
 
 
 def run_lines(run: dict[str, Any]) -> list[str]:
-    """Return a run's state and steps, followed by the reason if it failed or was cancelled."""
+    """Return a run's state and steps, followed by a summary if it is stuck, failed or was cancelled."""
     lines = [f"{format_title(run)}: {format_status(run['approvals'], run['state'])}"]
     for step in run["steps"]:
         not_run = run["state"] in FINAL_STATES and step["state"] == "pending"
@@ -112,11 +112,20 @@ def run_lines(run: dict[str, Any]) -> list[str]:
         lines.append(
             f"  {STEP_SYMBOLS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {message}".rstrip()
         )
-    if run["state"] == "needs_operator":
-        lines.append(f"Action needed: {run['html_url']}")
-    elif run["state"] in {"failed", "cancelled"}:
-        lines.append(run["reason"])
+    if failure := run.get("failure_summary"):
+        lines += _format_failure(failure)
+    elif run["state"] in {"needs_operator", "failed", "cancelled"}:  # withdrawn before approval, or an older portal
+        lines += [run["reason"], run["html_url"]]
     return lines
+
+
+def _format_failure(failure: dict[str, Any]) -> list[str]:
+    lines = list(failure["lines"])
+    if failure["connection_url"]:
+        lines.append(f"Connection: {failure['connection_url']}")
+    if labels := [option["label"] for option in failure["options"] if not option["unavailable_reason"]]:
+        lines += [f"Options: {', '.join(labels)}", f"Action needed: {failure['html_url']}"]
+    return [sanitise(line) for line in lines]
 
 
 class Screen:

@@ -44,7 +44,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     assert notified_counts == [1, 0, 1, 0, 0, 1, 0, 1, 1]
     first_message = list_chat_messages("stopped:")[0]
     assert "“maintenance” is on. Visitors will see the maintenance page until the run continues." in first_message
-    assert "Step 2 of 3 (manual): Look at the data" in first_message
+    assert "Step 2 must be done manually: Look at the data" in first_message
     assert f"/rollbacks/{rollback.pk}/steps/2/" in first_message
     assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, (
         "the paging provider repeats its own alerts"
@@ -76,6 +76,15 @@ def test_proposal_page_warns_when_no_channel_is_configured(scenario: Scenario, s
     assert warning in browser.get(f"/rollbacks/{scenario.propose(MAINTENANCE_PLAYBOOK).pk}/").content.decode()
 
 
+def test_approver_is_not_told_to_call_themselves(scenario: Scenario, settings: Any) -> None:
+    settings.EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
+    scenario.environment.connections.filter(role__in=["chat", "paging"]).delete()
+    rollback = scenario.propose(ONLY_HOSTING)
+    for viewer, advice in ((scenario.rae, "Call Ava or Cleo."), (scenario.ava, "Call Cleo.")):
+        for path in ("", "approval-form/"):
+            assert advice in sign_in(viewer).get(f"/rollbacks/{rollback.pk}/{path}").content.decode()
+
+
 def test_chat_is_notified_of_run_start_and_end(scenario: Scenario) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     assert run_notifications.announce_runs() == 0
@@ -98,8 +107,8 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
     assert run_notifications.announce_runs() == 0, "a run is announced only once"
     mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
     assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", scenario.rae)
-    assert "Live release: v2.30.4." in mail.text
-    assert "Completed: step 1." in mail.text
+    assert "Last seen live: v2.30.4" in mail.text
+    assert "Changed: Put the previous version back" in mail.text
 
 
 def test_chat_step_mentions_playbook_role_but_not_role_in_incident_title(scenario: Scenario) -> None:

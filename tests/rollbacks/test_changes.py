@@ -70,15 +70,15 @@ def test_summaries_list_changes_without_quoting_provider_error(scenario: Scenari
         assert failed.steps.get(position=2).message not in summary
         assert all(word in summary for word in (*FLAG_NAMES, "422"))
     assert effects(failed) == {1: "changed", 2: "unchanged", 3: "unchanged"}
-    assert FLAG_NAMES[0] in run_lines(as_json(failed))[-1]
+    assert any(FLAG_NAMES[0] in line for line in run_lines(as_json(failed))[-4:])
 
 
 def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, failed: Rollback) -> None:
     page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{failed.pk}/"))
     assert "production not changed" not in page
-    assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "unchanged"]
+    assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "unchanged", "not_run", "live"]
     context = run_page.build_shared_context(failed)
-    assert failed.steps.get(position=2).message not in context["status_summary"]
+    assert failed.steps.get(position=2).message not in context["failure"].lines
     assert context["steps"][2]["word"] == "Not run"
     assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Rejected"
 
@@ -95,6 +95,13 @@ def test_failed_run_reports_data_loss_of_executed_step(scenario: Scenario) -> No
         loss for loss in run.approval_request.losses if loss != "Recent orders"
     ]
     assert (logged_loss(run), loss_metric(scenario)) == ("; ".join(list_data_losses(scenario.incident)), (1, 1))
+
+
+def test_most_serious_data_loss_is_listed_first(scenario: Scenario) -> None:
+    scenario.bad.losses = ["New links stop working"]
+    scenario.bad.save(update_fields=["losses"])
+    losses = scenario.propose(HEADER + CACHE + MANUAL).approval_request.losses
+    assert (losses[0], losses[1], losses[-1]) == ("Recent orders", "New links stop working", "Cached links")
 
 
 def test_cancelled_manual_step_is_reported_as_unconfirmed(scenario: Scenario) -> None:

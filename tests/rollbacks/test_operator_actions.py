@@ -256,7 +256,7 @@ def test_applied_steps_are_shown_before_and_after_cancellation(scenario: Scenari
     assert "Cancelling. No new steps will start." in compact_html(browser.get(page_url))
     assert scenario.run(rollback).state == "cancelled"
     final_page = compact_html(browser.get(page_url))
-    assert "Cancelled. No further steps will run." in final_page
+    assert 'data-failure="cancelled"' in final_page
     assert "Completed: step 1 · not completed: steps 2–4" in final_page
 
 

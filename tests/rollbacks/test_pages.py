@@ -262,7 +262,7 @@ def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pend
     assert "Current state from Vercel" in page
     assert "mismatch" in page
     assert "No request has been sent for this step." in page
-    assert 'value="look" checked' in page
+    assert 'value="retry" checked' in page
     stakeholder_response = sign_in(scenario.mallory).get(rollback_url(rollback, "steps/2/"))
     assert stakeholder_response.status_code == 403
 
@@ -271,7 +271,7 @@ def test_step_decision_requires_reason_and_takes_effect(scenario: Scenario, pend
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
     rollback = scenario.run(scenario.approve(pending_rollback))
     browser, decision_url = sign_in(scenario.rae), rollback_url(rollback, "steps/2/decision/")
-    # Rechecking needs no reason, a retry needs one, and marking as done also needs evidence.
+    # An unknown choice changes nothing, a retry needs a reason, and marking as done also needs evidence.
     assert browser.post(decision_url, {"choice": "look"})["Location"].endswith("/steps/2/")
     response = browser.post(decision_url, {"choice": "retry", "reason": ""})
     assert response.status_code == 422

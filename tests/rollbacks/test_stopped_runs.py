@@ -42,7 +42,7 @@ def test_operator_can_retry_failed_compensation(scenario: Scenario, failed_compe
         "retry": "Retry undo of step 1",
         "cancellation": "Cancel rollback",
     }
-    assert set(get_available_choices(scenario, failed_compensation, 2)) == {"look"}
+    assert not get_available_choices(scenario, failed_compensation, 2)
     page = sign_in(scenario.rae).get(f"/rollbacks/{failed_compensation.pk}/").content.decode()
     assert "Review step 1" in page
     assert (

@@ -53,13 +53,18 @@ def list_channels(approval_request: ApprovalRequest, slot_position: int | None =
 
 
 def find_unreachable(
-    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: ApprovalRequest,
+    slot_roles: Sequence[Sequence[str]] | None = None,
+    *,
+    viewer: Person | None = None,
 ) -> UnreachableApprovers | None:
     """Return a warning if approvers must be called because no message reaches them.
 
-    Pass `slot_roles` for a request that is not saved yet.
+    Pass `slot_roles` for a request that is not saved yet. The `viewer` of the warning is never among those to call.
     """
-    return next((warning for check in _reachability_checks if (warning := check(approval_request, slot_roles))), None)
+    return next(
+        (warning for check in _reachability_checks if (warning := check(approval_request, slot_roles, viewer))), None
+    )
 
 
 @transaction.atomic

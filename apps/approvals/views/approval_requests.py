@@ -71,7 +71,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
     pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))
     context = {
         "approval_request": approval_request,
-        "approval_card": build_card(approval_request),
+        "approval_card": build_card(approval_request, request.person),
         "facts": lifecycle.get_facts(approval_request),
         "permission": permission,
         "own_vote": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
@@ -139,7 +139,7 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     if channels := reminders.list_channels(approval_request, slot_position):
         messages.info(request, f"Sending a reminder to {missing_roles}: {'; '.join(channels)}.")
     else:
-        warning = reminders.find_unreachable(approval_request)
+        warning = reminders.find_unreachable(approval_request, viewer=request.person)
         advice = warning.text if warning else f"Call {missing_roles}."
         messages.error(request, f"No reminder was sent. {advice}")
     return redirect(approval_request.url)

@@ -46,11 +46,12 @@ def get_pending_approvers(
 
 
 def find_unreachable_approvers(
-    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None, viewer: Person | None = None
 ) -> UnreachableApprovers | None:
     """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
 
     Once notices have been queued, their delivery status is used. Costs two queries if the request is posted in a chat.
+    The `viewer` already knows about the request, so they count as reached.
     """
     deliveries = _list_deliveries(approval_request) if slot_roles is None else []
     reached_ids = {person_id for person_id, state, error in deliveries if state == "delivered" or not error}
@@ -58,12 +59,13 @@ def find_unreachable_approvers(
     if None in reached_ids or (not deliveries and list_connections("chat", subject, approval_request.organisation_id)):
         return None  # posted in a shared channel
     approvers = get_pending_approvers(approval_request, slot_roles)
-    if not approvers:
+    others = [person for person in approvers if person != viewer]
+    if not others:
         return None
     if deliveries and not reached_ids:
         return UnreachableApprovers(
             "No approvers were notified.",
-            f"Delivery failed: {deliveries[0][2]} {_format_call_advice(list(approvers))}",
+            f"Delivery failed: {deliveries[0][2]} {_format_call_advice(others)}",
             all_unreachable=True,
         )
     channels = None if deliveries else RecipientChannels(approvers, subject, approval_request.organisation_id)
@@ -75,9 +77,10 @@ def find_unreachable_approvers(
     if channels and not reachable:
         return UnreachableApprovers(
             "Approvers cannot be notified.",
-            f"{NO_CHANNEL_MESSAGE} {_format_call_advice(list(approvers))}",
+            f"{NO_CHANNEL_MESSAGE} {_format_call_advice(others)}",
             all_unreachable=True,
         )
+    reachable |= {person: roles for person, roles in approvers.items() if person == viewer}
     roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
     uncovered_slots = [
         roles_by_slot[index]

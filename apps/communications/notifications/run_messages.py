@@ -1,8 +1,8 @@
-"""Message texts for a run that has started, needs action, has finished or has failed."""
+"""Message texts for a run that has started, needs action, or has ended."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from dataclasses import dataclass
 
 from django.conf import settings
 from django.urls import reverse
@@ -10,36 +10,48 @@ from django.urls import reverse
 from apps.communications.updates.message_templates import list_templates
 from apps.deployments.models import Pin
 from apps.incidents.health import get_health
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
+from apps.rollbacks.interventions.options import list_options
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
-from apps.rollbacks.states import RollbackState
-from apps.timeline.models import Event, Visibility
+from apps.timeline.models import Visibility
 
 STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
 VISITOR_IMPACT = {"maintenance": "Visitors will see the maintenance page until the run continues."}
 
 
-def format_stopped_message(run: Rollback, stop_event: Event) -> str:
-    """Format the message for a stopped run: the action needed, visitor impact, the step and a decision link."""
-    steps = list(run.steps.prefetch_related("attempts"))
-    step = next(candidate for candidate in steps if candidate.position == stop_event.details["position"])
-    is_manual = step.kind == "human"
-    step_line = f"Step {step.position} of {len(steps)}{' (manual)' if is_manual else ''}: {step.name}"
-    lines = [f"Action needed: {run.approval_request.title}", *_describe_visitor_impact(run, steps), step_line]
-    if not is_manual:
-        lines.append(str(stop_event.details["reason"]))
-    return "\n".join([*lines, f"Choose an action: {_build_run_url('rollbacks:decision', run, step.position)}"])
+@dataclass(frozen=True)
+class StoppedMessage:
+    """The message for a run that needs an operator. `link_path` is the page on which to decide."""
+
+    subject: str
+    body: str
+    link_path: str
+
+    @property
+    def text(self) -> str:
+        """The body followed by the link, for channels that do not add a link of their own."""
+        return f"{self.body}\nChoose an action: {settings.BASE_URL}{self.link_path}"
 
 
-def _describe_visitor_impact(run: Rollback, steps: Sequence[Step]) -> list[str]:
-    """Return one line per toggle that the run has left on (such as maintenance mode), or else the live version."""
-    active_switches = list_active_toggles(run, load_plan(run), steps)
-    if active_switches:
-        return [f"“{switch.name}” is on. {VISITOR_IMPACT.get(switch.name, '')}".strip() for switch in active_switches]
-    live = run.incident.environment.live
-    version = live.version if live else "unknown"
-    return [f"This run has not enabled a maintenance page. Last known live version: {version}."]
+def build_stopped_message(run: Rollback) -> StoppedMessage | None:
+    """Build the message from the run's failure summary. Return None if the run is not stopped."""
+    plan, steps = load_plan(run), list(run.steps.prefetch_related("attempts"))
+    failure = build_summary(run, plan, steps)
+    if failure is None:
+        return None
+    subject = f"Action needed: {run.approval_request.title}"
+    toggles = list_active_toggles(run, plan, steps)
+    options = [option.label for option in list_options(run, failure.step, None) if not option.why_not]
+    lines = [
+        subject,
+        *(f"“{toggle.name}” is on. {VISITOR_IMPACT.get(toggle.name, '')}".strip() for toggle in toggles),
+        *failure.lines,
+        f"Connection: {settings.BASE_URL}{failure.connection_url}" if failure.connection_url else "",
+        f"Options: {', '.join(options)}" if options else "",
+    ]
+    return StoppedMessage(subject, "\n".join(filter(None, lines)), failure.step_url)
 
 
 def format_started_message(run: Rollback) -> str:
@@ -60,19 +72,18 @@ def format_started_message(run: Rollback) -> str:
 
 def format_ended_message(run: Rollback) -> str:
     """Format the message with a run's outcome and its consequences."""
-    if run.state == RollbackState.FAILED:
-        lines = [f"Failed: {run.approval_request.title}", f"{run.incident.severity} {run.incident.title}", run.reason]
-        live = run.environment.live
-        lines += [f"Live release: {live}." if live else "", _describe_health(run), "Next steps:"]
-    else:
+    if failure := load_summary(run):
         lines = [
-            f"Completed: {run.approval_request.title}",
-            "All required steps and checks passed.",
+            f"{run.get_state_display()}: {run.approval_request.title}",
+            f"{run.incident.severity} {run.incident.title}",
+            *failure.lines,
             _describe_health(run),
         ]
-        if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
-            lines.append(f"Releases are blocked: production stays on {run.target.version} until someone rolls forward.")
-    return "\n".join([*filter(None, lines), settings.BASE_URL + run.incident.get_absolute_url()])
+        return "\n".join([*lines, _build_run_url("rollbacks:detail", run)])
+    lines = [f"Completed: {run.approval_request.title}", "All required steps and checks passed.", _describe_health(run)]
+    if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
+        lines.append(f"Releases are blocked: production stays on {run.target.version} until someone rolls forward.")
+    return "\n".join([*lines, settings.BASE_URL + run.incident.get_absolute_url()])
 
 
 def _describe_health(run: Rollback) -> str:
@@ -84,5 +95,5 @@ def _describe_health(run: Rollback) -> str:
     )
 
 
-def _build_run_url(view_name: str, run: Rollback, *args: int) -> str:
-    return settings.BASE_URL + reverse(view_name, args=[run.pk, *args])
+def _build_run_url(view_name: str, run: Rollback) -> str:
+    return settings.BASE_URL + reverse(view_name, args=[run.pk])

@@ -11,8 +11,9 @@ from itertools import takewhile
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
+from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.communications.models import Notification
@@ -34,7 +35,10 @@ def announce_runs() -> int:
     """Announce each recently started or ended run once. Return the number of notices queued."""
     runs = Rollback.objects.all()
     has_started = Exists(Step.objects.filter(rollback=OuterRef("pk"), started_at__isnull=False))
-    ended_runs = runs.filter(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED], finished_at__gt=Now() - MAX_AGE)
+    has_ended = Q(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED]) | Q(
+        has_started, state=RollbackState.CANCELLED
+    )
+    ended_runs = runs.filter(has_ended, finished_at__gt=Now() - MAX_AGE)
     started_runs = runs.filter(has_started, approved_at__gt=Now() - MAX_AGE)
     started_count = _announce_unhandled(started_runs, "started", format_started_message)
     return started_count + _announce_unhandled(ended_runs, "ended", format_ended_message)
@@ -75,9 +79,9 @@ def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback]
         queued_count += sum(post_and_mention(chat, people, text, **notification_fields) for chat in unnotified_chats)
         if people:
             channels = RecipientChannels(people, run.incident, run.organisation_id)
-            incident_url = run.incident.get_absolute_url()
+            run_url = reverse("rollbacks:detail", args=[run.pk])
             queued_count += notify_individually(
-                channels, text, subject=text.splitlines()[0], link_url=incident_url, **notification_fields
+                channels, text, subject=text.splitlines()[0], link_url=run_url, **notification_fields
             )
     return queued_count
 

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 
 from apps.accounts.models import Person
@@ -21,8 +20,9 @@ from apps.communications.models import Notification, RouteTiming
 from apps.communications.notifications.alert_paging import PAGING_ROLE
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.communications.notifications.reachability import MAX_NAMES_LISTED
 from apps.communications.notifications.routes import list_eligible_routes
-from apps.communications.notifications.run_messages import format_stopped_message
+from apps.communications.notifications.run_messages import StoppedMessage, build_stopped_message
 from apps.communications.notifications.scoped_channels import find_connection, list_connections
 from apps.communications.outbox.formats import get_chat_provider, is_email_provider
 from apps.communications.outbox.outbox import enqueue
@@ -65,7 +65,9 @@ def _notify_if_due(run: Rollback, now: datetime) -> int:
     if round_number and _has_pending_decision(run, stop_event.occurred_at):
         return 0
     recipients = _list_recipients(run)
-    text = format_stopped_message(run, stop_event)
+    message = build_stopped_message(run)
+    if message is None:
+        return 0
     with transaction.atomic():
         # Re-check under the lock: the run may have resumed, or another worker may have sent this round.
         if (
@@ -77,7 +79,7 @@ def _notify_if_due(run: Rollback, now: datetime) -> int:
             run,
             round_key,
             recipients,
-            _queue_notifications(run, recipients, text, round_key, is_first=not round_number),
+            _queue_notifications(run, recipients, message, round_key, is_first=not round_number),
         )
     return 1
 
@@ -114,26 +116,24 @@ def _list_recipients(run: Rollback) -> list[Person]:
 
 
 def _queue_notifications(
-    run: Rollback, recipients: Sequence[Person], text: str, round_key: str, *, is_first: bool
+    run: Rollback, recipients: Sequence[Person], message: StoppedMessage, round_key: str, *, is_first: bool
 ) -> list[str]:
     """Queue the message on every channel and return the channel names.
 
     The pager is triggered only in the first round, because it repeats by itself.
     """
     notification_fields: dict[str, Any] = {"reason": round_key, "incident": run.incident}
-    channel_names, subject = [], text.splitlines()[0]
+    channel_names, subject, text = [], message.subject, message.text
     for chat in list_connections("chat", run.incident, run.organisation_id):
         post_and_mention(chat, recipients, text, **notification_fields)
         channel_names.append(chat.name)
     channels = RecipientChannels(recipients, run.incident, run.organisation_id)
-    body, _, link = text.rpartition("\nChoose an action: ")
     urgent_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
-    link_path = link.removeprefix(settings.BASE_URL)
     notify_people(
         channels,
-        body,
+        message.body,
         subject=subject,
-        link_url=link_path,
+        link_url=message.link_path,
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids,
         **notification_fields,
@@ -186,7 +186,8 @@ def _record_notification(
 
 
 def _record_notification_failure(run: Rollback, round_key: str, recipients: Sequence[Person], reason: str) -> None:
-    call_advice = f" Call {recipients[0].name}." if recipients else ""
+    names = join_names([person.name for person in recipients[:MAX_NAMES_LISTED]], "or") if recipients else ""
+    call_advice = f" Call {names} unless you can decide yourself." if names else ""
     record_event(
         events.NO_OPERATOR_NOTIFIED,
         run,

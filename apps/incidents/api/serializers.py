@@ -10,6 +10,7 @@ from apps.accounts.models import Person
 from apps.deployments.models import Deployment
 from apps.incidents.affected import AffectedNames, get_affected_names
 from apps.incidents.models import Incident
+from apps.incidents.page.chart import get_current_readings
 from apps.incidents.page.situation import rank_suspects
 from apps.timeline.entries import format_timestamp
 
@@ -17,7 +18,7 @@ from apps.timeline.entries import format_timestamp
 def as_json(incident: Incident, internal: bool, *, include_suspects: bool = False) -> dict[str, Any]:
     """Serialize an incident. Unless `internal`, include only what stakeholders may read.
 
-    `include_suspects` adds the suspected releases; use it for a single incident, not for a list.
+    `include_suspects` adds the suspected releases and the error rate; use it for one incident, not for a list.
     """
     page_url = incident.get_absolute_url() if internal else incident.status_url
     affected = get_affected_names(incident)
@@ -45,6 +46,7 @@ def as_json(incident: Incident, internal: bool, *, include_suspects: bool = Fals
         **public_fields,
         **_serialize_internal_fields(incident, affected),
         **(_serialize_suspects(incident) if include_suspects else {}),
+        **({"error_percent": _get_error_percent(incident)} if include_suspects else {}),
     }
 
 
@@ -71,6 +73,12 @@ def _serialize_suspects(incident: Incident) -> dict[str, Any]:
         for suspect in rank_suspects(incident)
     ]
     return {"suspect": suspects[0] if suspects else None, "suspects": suspects}
+
+
+def _get_error_percent(incident: Incident) -> float | None:
+    """Return the environment's current error rate, or None without a recent measurement."""
+    readings = get_current_readings(incident)
+    return None if readings.stale else readings.error_percent
 
 
 def _serialize_person(person: Person | None) -> dict[str, str] | None:

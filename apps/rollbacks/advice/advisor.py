@@ -35,6 +35,7 @@ from apps.rollbacks.planning.applicable_steps import (
     get_reverted_changes,
 )
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, predict_start_policies
+from apps.rollbacks.planning.loss_order import sort_playbook_losses
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, list_migrations_since, predict_database_steps
 from apps.rollbacks.progress.forecast import estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
@@ -184,7 +185,7 @@ def _build_rollback_offer(
     data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
     schema_loss = replace(schema_verdict, steps=predict_database_steps(definition)).loss
     declared_losses = [*(loss.text for loss in definition.all_losses), *reverted.losses]
-    losses = [*filter(None, [schema_loss]), *declared_losses]
+    losses = sort_playbook_losses([*filter(None, [schema_loss]), *declared_losses], definition, schema_loss)
     return RecoveryOffer(
         strategy=RecoveryStrategy.ROLLBACK,
         name=definition.name,

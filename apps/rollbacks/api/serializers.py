@@ -25,6 +25,8 @@ from apps.rollbacks.causes import find_run_cause
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.effects import get_uninterruptible_notice
+from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
+from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.formatting import list_destructive_previews
@@ -61,6 +63,7 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "state": rollback.state,
         "reason": rollback.reason,
         "cause": find_run_cause(rollback, steps),
+        "failure_summary": _serialize_failure(rollback, build_summary(rollback, plan, steps)),
         "plan_hash": rollback.plan_hash,
         "incident": str(rollback.incident_id),
         "service": rollback.service.slug,
@@ -113,6 +116,19 @@ def serialize_summary(rollback: Rollback) -> dict[str, Any]:
         "proposed_at": rollback.proposed_at,
         "finished_at": rollback.finished_at,
         "html_url": settings.BASE_URL + reverse("rollbacks:detail", args=[rollback.pk]),
+    }
+
+
+def _serialize_failure(rollback: Rollback, failure: FailureSummary | None) -> dict[str, Any] | None:
+    """Serialize the summary with the options that an operator has, regardless of the caller's permissions."""
+    if failure is None:
+        return None
+    options = list_options(rollback, failure.step, None) if rollback.state == "needs_operator" else []
+    return {
+        **failure.as_json(),
+        "options": [
+            {"name": option.name, "label": option.label, "unavailable_reason": option.why_not} for option in options
+        ],
     }
 
 

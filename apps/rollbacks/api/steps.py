@@ -41,7 +41,7 @@ def get_step(request: Request, id: str, position: str) -> dict[str, Any]:
         "waits": needs_decision(rollback, step),
         "known": [_serialize_line(line) for line in diagnosis.list_findings(rollback, step)],
         "readings": [_serialize_reading(reading) for reading in diagnosis.list_stored_readings(rollback, step)],
-        "choices": [_serialize_choice(choice) for choice in choices if choice.name != "look"],
+        "choices": [_serialize_choice(choice) for choice in choices],
     }
 
 

@@ -8,6 +8,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
+from itertools import groupby
 from typing import Any, TypeVar
 
 from django.core.exceptions import ObjectDoesNotExist
@@ -15,13 +16,18 @@ from django.utils import timezone
 
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks import events
+from apps.rollbacks.effects import format_steps
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.planning.formatting import get_executor_name
+from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.steps import format_with_versions, list_readings
+from apps.rollbacks.states import StepState
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
+from apps.timeline.models import Event
 from rollback_portal.sdk.contract import CheckResult, Observation, ObservedState
 
 T = TypeVar("T")
@@ -36,16 +42,6 @@ CHECK_LABELS = {
     True: ("passed", "as expected"),
     False: ("failed", "mismatch"),
     None: ("unknown", "unknown"),
-}
-ATTEMPT_LABELS = {
-    "succeeded": ("passed", "was accepted"),
-    "reconciled_applied": ("passed", "was confirmed as applied"),
-    "rejected": ("failed", "was rejected"),
-    "not_sent": ("passed", "was not sent"),
-    "reconciled_not_applied": ("passed", "was confirmed as not applied"),
-    "ambiguous": ("unknown", "had no conclusive response"),
-    "conflict": ("unknown", "has an unknown outcome"),
-    "in_flight": ("running", "is in progress"),
 }
 
 
@@ -71,14 +67,12 @@ class Reading:
 
 def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
     """Return what is known and unknown about the step, in chronological order."""
-    findings = [_describe_earlier_steps(rollback, step)]
+    findings = _describe_earlier_steps(rollback, step)
     attempts = list(step.attempts.all())
-    findings += [_describe_attempt(attempt, rollback) for attempt in attempts]
-    if not attempts:
-        findings.append(Finding("passed", "No request has been sent for this step."))
-    elif _has_no_resends(attempts):
-        findings.append(Finding("passed", "No request was sent twice."))
-    if step.message and step.message not in {attempt.message for attempt in attempts}:
+    findings += [_describe_attempts(group, rollback) for group in group_attempts(attempts)]
+    if step.kind == "action" and not attempts:
+        findings.append(Finding("none", "No request has been sent for this step."))
+    if step.message and not step.cause and not any(attempt.message in step.message for attempt in attempts):
         findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
     findings += [
         Finding(verification_line["state"], f"{verification_line['fact']} {verification_line['text']}".strip())
@@ -106,7 +100,12 @@ def list_stored_readings(rollback: Rollback, step: Step) -> list[Reading]:
         for attempt in step.attempts.all()
         for observation in attempt.evidence.get("looks", [])
     ]
-    return sorted(readings, key=lambda reading: reading.at)[-MAX_READINGS:]
+    return collapse_readings(sorted(readings, key=lambda reading: reading.at))[-MAX_READINGS:]
+
+
+def collapse_readings(readings: Sequence[Reading]) -> list[Reading]:
+    """Keep only the latest of each series of identical readings."""
+    return [list(series)[-1] for _, series in groupby(readings, key=lambda reading: (reading.text, reading.mark))]
 
 
 def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
@@ -204,35 +203,38 @@ def _build_unreadable_reading(text: str) -> Reading:
     return Reading(timezone.now(), text, "unknown", "unknown", is_live=True)
 
 
-def _describe_earlier_steps(rollback: Rollback, step: Step) -> Finding:
-    done_positions = [
-        earlier_step.position
-        for earlier_step in rollback.steps.all()
-        if earlier_step.position < step.position and earlier_step.state == "succeeded"
-    ]
-    if not done_positions:
-        return Finding("passed", "No earlier step made any changes.")
-    text = (
-        f"Step {done_positions[0]} completed and was verified."
-        if len(done_positions) == 1
-        else f"Steps {done_positions[0]} to {done_positions[-1]} completed and were verified."
+def _describe_earlier_steps(rollback: Rollback, step: Step) -> list[Finding]:
+    """Group the earlier steps by how they ended. Only those that the run itself confirmed count as verified."""
+    adoptions = Event.objects.filter(
+        organisation_id=rollback.organisation_id,
+        subject_kind="rollback",
+        subject_id=str(rollback.pk),
+        kind=events.ADOPTED.name,
     )
-    return Finding("passed", text)
+    adopted_positions = set(adoptions.values_list("details__position", flat=True))
+    positions: dict[tuple[str, str], list[int]] = {}
+    for earlier_step in rollback.steps.filter(position__lt=step.position):
+        if outcome := _get_outcome(earlier_step, is_adopted=earlier_step.position in adopted_positions):
+            positions.setdefault(outcome, []).append(earlier_step.position)
+    return [Finding(mark, f"{label}: {format_steps(group)}.") for (mark, label), group in positions.items()]
 
 
-def _describe_attempt(attempt: Attempt, rollback: Rollback) -> Finding:
-    mark, outcome_text = ATTEMPT_LABELS.get(attempt.state, ("unknown", attempt.get_state_display().lower()))
-    label = f"Attempt {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
-    return Finding(
-        mark,
-        f"{label} {outcome_text}. {format_with_versions(f'{attempt.message} {attempt.verdict}', rollback)}".strip(),
-        attempt.intended_at,
-    )
+def _get_outcome(step: Step, *, is_adopted: bool) -> tuple[str, str] | None:
+    """Return the mark and label of a finished step, or None for an unfinished one."""
+    if step.compensated or step.undo_until:
+        return ("none", "Undone") if step.compensated else ("unknown", "Undo requested, not verified")
+    if step.state == StepState.SKIPPED:
+        return "none", "Skipped"
+    if step.state != StepState.SUCCEEDED:
+        return ("failed", "Failed") if step.state == StepState.FAILED else None
+    if is_adopted or step.kind == "human":
+        return "unknown", "Marked as done, not verified"
+    return "passed", "Approved" if step.kind == "gate" else "Completed and verified"
 
 
-def _has_no_resends(attempts: list[Attempt]) -> bool:
-    sent_parts = [attempt.part for attempt in attempts if attempt.state != "not_sent"]
-    return bool(sent_parts) and len(sent_parts) == len(set(sent_parts))
+def _describe_attempts(group: AttemptGroup, rollback: Rollback) -> Finding:
+    details = format_with_versions(f"{group.latest.message} {group.latest.verdict}", rollback)
+    return Finding(group.mark, f"{group.title}. {details}".strip(), group.latest.intended_at)
 
 
 def get_source_name(step: Step) -> str:

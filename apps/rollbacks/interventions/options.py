@@ -36,8 +36,16 @@ from apps.rollbacks.progress.pending_cleanup import (
 )
 from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
+from apps.timeline.exceptions import ALLOWED
 
 STUCK_STATES = {"unknown", "failed"}
+OPTION_LABELS = {
+    "retry": "Retry",
+    "skip": "Skip",
+    "adoption": "Mark as done",
+    "compensation": "Undo",
+    "cancellation": "Cancel",
+}
 
 
 NO_SECOND_APPROVER_MESSAGE = "No other user can approve this. Assign an operator role to a second user."
@@ -53,13 +61,19 @@ class StepOption:
     who: str
     why_not: str = ""
     evidence: bool = False
-    read_only: bool = False
     icon: str = "check"
+    short_title: str = ""
+    is_immediate: bool = False  # safe to apply with one press: it needs no approval and cannot repeat an effect
+
+    @property
+    def label(self) -> str:
+        """The name of the option on a button or in a message."""
+        return self.short_title or OPTION_LABELS[self.name]
 
 
-def list_options(rollback: Rollback, step: Step, person: Person) -> list[StepOption]:
-    """Return the options for a step, with the disabled ones last."""
-    permission = permissions.may_operate(person, rollback)
+def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[StepOption]:
+    """Return the options for a step, with the disabled ones last. Without a person, permissions are not checked."""
+    permission = permissions.may_operate(person, rollback) if person else ALLOWED
     denial_reason = "" if permission else permission.reason
     if not denial_reason and not needs_decision(rollback, step) and not is_in_hold_period(rollback, step):
         denial_reason = f"Step {step.position} does not need a decision (status: {step.get_state_display().lower()})."
@@ -83,12 +97,12 @@ def list_options(rollback: Rollback, step: Step, person: Person) -> list[StepOpt
 
 
 def _build_credentials_option(
-    rollback: Rollback, step: Step, person: Person, replacement: CredentialReplacement
+    rollback: Rollback, step: Step, person: Person | None, replacement: CredentialReplacement
 ) -> StepOption:
     """Build the option to accept new credentials and resume. Any other blocker also needs the operate permission."""
-    permission, operate_permission = replacement.may_accept(person, rollback), permissions.may_operate(person, rollback)
-    if permission and not operate_permission and not is_only_blocker(rollback, step.position):
-        permission = operate_permission
+    permission = replacement.may_accept(person, rollback) if person else ALLOWED
+    if person and permission and not is_only_blocker(rollback, step.position):
+        permission = permissions.may_operate(person, rollback)
     return StepOption(
         name="retry",
         title="Continue with new credentials",
@@ -96,6 +110,7 @@ def _build_credentials_option(
         who="An approver who did not replace the credentials",
         why_not="" if permission else permission.reason,
         icon="play",
+        short_title="Continue",
     )
 
 
@@ -126,20 +141,13 @@ def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
 
 
 def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
-    """Return the options for an action or check step: check again, retry, mark as done or skip."""
+    """Return the options for an action or check step: retry, skip or mark as done."""
     provider_name = registry.get_provider(step.provider).name if step.provider else "the URL"
     operator_count = len(list_operators(rollback))
     adoption_approvers, adoption_denial = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
     return [
-        StepOption(
-            "look",
-            f"Check {provider_name} again",
-            "Fetches the current state without changing anything.",
-            "No approval needed · takes a few seconds",
-            read_only=True,
-            icon="refresh-cw",
-        ),
         _build_retry_option(rollback, step, provider_name, operator_count, denial_reason),
+        _build_skip_option(rollback, step, denial_reason),
         StepOption(
             "adoption",
             f"Mark step {step.position} as done",
@@ -149,7 +157,6 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
             denial_reason or adoption_denial,
             evidence=True,
         ),
-        _build_skip_option(rollback, step, denial_reason),
     ]
 
 
@@ -187,8 +194,17 @@ def _build_retry_option(
             approvers_text,
             denial_reason or approver_denial,
             icon="play",
+            short_title="Resend",
         )
-    return StepOption("retry", f"Retry step {step.position}", text, "No approval needed", denial_reason, icon="play")
+    return StepOption(
+        "retry",
+        f"Retry step {step.position}",
+        text,
+        "No approval needed",
+        denial_reason,
+        icon="play",
+        is_immediate=True,
+    )
 
 
 def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_duplicate: bool) -> str:
@@ -213,8 +229,7 @@ def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_du
         f"Checks {provider_name} first. If the change is already in place, the run continues without a new request. "
     )
     return (
-        f"{prefix} The request is resent only if nothing has changed. "
-        f"{RETRY_SAFETY_MESSAGES[spec['idempotency_class']]}"
+        f"{prefix}The request is resent only if nothing has changed. {RETRY_SAFETY_MESSAGES[spec['idempotency_class']]}"
     )
 
 
@@ -274,7 +289,8 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
     else:
         title = "Resume run"
         text = "The run resumes where it stopped. The next step is checked before any request is sent."
-    choices = [StepOption("retry", title, text, "No approval needed", denial_reason, icon="play")]
+    label = "Retry undo" if is_next_to_undo(rollback, step) else "Resume"
+    choices = [StepOption("retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label)]
     return (
         [*choices, _build_skip_option(rollback, step, denial_reason)]
         if step.state == "pending" and step.kind != "gate"
@@ -298,6 +314,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             "No approval needed",
             denial_reason,
             icon="users",
+            short_title="Request again",
         ),
         StepOption(
             "compensation",

@@ -31,6 +31,7 @@ from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChange
 from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.loss_order import sort_plan_losses
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, PlanHeader, StepSpec
 from apps.rollbacks.planning.preconditions import evaluate_preconditions
 from apps.rollbacks.planning.production_reach import (
@@ -130,6 +131,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     applicable_steps.validate_toggles(steps)
     schema_verdict = SchemaVerdict(proposal_input.target.version, migrations_since, find_database_steps(steps))
     losses = [*_collect_losses(proposal_input, reverted, steps, values), *filter(None, [schema_verdict.loss])]
+    losses = sort_plan_losses(losses, steps, schema_verdict.loss)
     needs_confirmation = bool(losses) or any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirm = environment.service.slug if needs_confirmation else ""
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)

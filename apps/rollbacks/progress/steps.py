@@ -15,7 +15,7 @@ from django.urls import reverse
 from apps.deployments.models import Environment
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.changes import has_run
+from apps.rollbacks.changes import Effect, get_step_change, has_run, is_marked_done
 from apps.rollbacks.effects import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
@@ -34,7 +34,14 @@ INDICATOR_STATES = {
     "failed": "disproved",
     "waiting": "not_yet",
 }
-RESPONSE_TITLES = {"failed": "Rejected", "unknown": "Unconfirmed"}
+# The title, state and text of the response indicator when the latest attempt was not accepted.
+RESPONSE_INDICATORS: dict[str, tuple[str, str, str]] = {
+    AttemptState.REJECTED: ("Rejected", "disproved", "by {provider}"),
+    AttemptState.NOT_SENT: ("Not sent", "disproved", "did not reach {provider}"),
+    AttemptState.RECONCILED_NOT_APPLIED: ("Failed", "disproved", "confirmed as not applied"),
+    AttemptState.AMBIGUOUS: ("Unconfirmed", "cannot_tell", "no conclusive response from {provider}"),
+    AttemptState.CONFLICT: ("Unconfirmed", "cannot_tell", "no conclusive response from {provider}"),
+}
 DIRECTIONS = {"→": "sent", "←": "answered"}
 FAILED_STATES = frozenset({"failed", "unknown"})
 EXPANDED_STATES = STEP_IN_PROGRESS_STATES | FAILED_STATES
@@ -87,9 +94,26 @@ def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | N
     if step.kind != "action" or not step.indicators:
         return None
     final_label = "Serving" if step.role == "hosting" else "Applied"
-    response = RESPONSE_TITLES.get(step.indicators.get("accepted", {}).get("state"), "Accepted")
-    labels = (("Requested", "requested"), (response, "accepted"), (final_label, "serving"))
-    return [_build_indicator(step, rollback, name, key) for name, key in labels]
+    labels = (("Requested", "requested"), ("Accepted", "accepted"), (final_label, "serving"))
+    indicators = [_build_indicator(step, rollback, name, key) for name, key in labels]
+    latest = _get_latest_attempt(step)
+    if latest and latest.state in RESPONSE_INDICATORS:
+        name, state, text = RESPONSE_INDICATORS[latest.state]
+        provider = registry.get_provider(step.provider).name
+        indicators[1] = {"name": name, "state": state, "text": text.format(provider=provider), "at": None}
+    return indicators
+
+
+def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
+    """Return the step's `mark` and, if the stored state would mislead, the `word` to show instead of its label."""
+    if step.state == "pending" and rollback.state in FINAL_STATES:
+        return {"mark": step.state, "word": "Not finished" if has_run(step) else "Not run"}
+    if is_marked_done(step):
+        return {"mark": "unknown", "word": "Marked done"}
+    # "unknown" is also the stored state of a step that waits for an operator although its outcome is known.
+    if step.state == "unknown" and step.kind == "action" and get_step_change(step, spec).effect != Effect.UNKNOWN:
+        return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
+    return {"mark": step.state}
 
 
 def list_readings(step: Step, rollback: Rollback) -> list[dict[str, str]]:
@@ -141,8 +165,6 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         "log_label": f"Request log for step {step.position}",
         "support": get_support_url(step),
     }
-    if step.state == "pending" and rollback.state in FINAL_STATES:
-        row["word"] = "Not finished" if has_run(step) else "Not run"
     if in_progress and (hold_progress := hold_time.parse_progress(step.hold_progress)):
         decision_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
         row["holds"] = {
@@ -153,6 +175,7 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
         }
     return {
         **row,
+        **get_display_state(rollback, step, spec),
         **_build_outline(rollback, step, spec),
         **(_build_provider_link(rollback, spec) if step.state in EXPANDED_STATES else {}),
     }
@@ -188,7 +211,7 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     named_parts = [part for part in spec.get("parts", []) if part]
     if named_parts:
         segments.append(", ".join(named_parts))
-    if attempt_text := _format_attempts(list(step.attempts.all()), step):
+    if attempt_text := _format_attempts(step):
         segments.append(attempt_text)
     if step.compensated:
         segments.append("undone")
@@ -203,15 +226,21 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     return " · ".join(filter(None, segments))
 
 
-def _format_attempts(attempts: list[Attempt], step: Step) -> str:
+def _get_latest_attempt(step: Step) -> Attempt | None:
+    attempts = (attempt for attempt in step.attempts.all() if attempt.kind == "apply")
+    return max(attempts, key=lambda attempt: (attempt.intended_at, attempt.number), default=None)
+
+
+def _format_attempts(step: Step) -> str:
     """Describe the latest attempt if it was a retry or the step is still in progress."""
-    apply_attempts = [attempt for attempt in attempts if attempt.kind == "apply"]
-    if not apply_attempts:
+    latest = _get_latest_attempt(step)
+    if latest is None or step.cause:  # the step's message then describes the attempts
         return ""
-    latest = max(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
     if latest.number > 1:
         first_attempt = next(
-            candidate for candidate in apply_attempts if candidate.part == latest.part and candidate.number == 1
+            attempt
+            for attempt in step.attempts.all()
+            if (attempt.kind, attempt.part, attempt.number) == ("apply", latest.part, 1)
         )
         return f"attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
     if step.state in STEP_IN_PROGRESS_STATES:
@@ -245,13 +274,10 @@ def _format_pending_indicator(step: Step, rollback: Rollback, key: str, indicato
     verified, total = count_verified(step)
     if key == "serving" and total > 1:
         return f"{verified} of {total} verified"
-    provider = registry.get_provider(step.provider).name
-    if key == "accepted" and indicator.get("state") == "failed":
-        return f"rejected by {provider}"
-    if key == "accepted" and indicator.get("state") == "unknown":
-        return f"no conclusive response from {provider}"
     return format_with_versions(
-        indicator.get("text", "") or ("not reached" if rollback.state in FINAL_STATES else "pending"), rollback
+        indicator.get("text", "")
+        or ("not reached" if rollback.state in FINAL_STATES or step.state in FAILED_STATES else "pending"),
+        rollback,
     )
 
 

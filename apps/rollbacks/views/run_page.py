@@ -22,10 +22,11 @@ from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
-from apps.rollbacks.changes import Change, Effect, describe_failure, get_changes, group_by_effect, summarize
+from apps.rollbacks.changes import Change, Effect, get_changes, group_by_effect
 from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
 from apps.rollbacks.engine.run_end import makes_target_live
 from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
@@ -86,7 +87,6 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
     )
     blocker = describe_blocker(steps, frozen=bool(freezes or frozen_steps), worker_count=worker_count)
     recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blocker)
-    changes = get_changes(steps, plan)
     is_awaiting_votes = rollback.approval_request.state == "open"
     return {
         "rollback": rollback,
@@ -105,13 +105,13 @@ def build_shared_context(rollback: Rollback) -> dict[str, Any]:
         "run_ahead": find_run_ahead(rollback, now),
         "current_step": find_current_step(rollback, steps, active_toggles),
         "done_step_count": sum(step.state in DONE_STEP_STATES for step in steps),
-        **_build_changes_context(rollback, changes),
+        "change_count": _format_change_counts(get_changes(steps, plan)),
+        "failure": build_summary(rollback, plan, steps),
         "stages": list_stage_rows(rollback),
         "propose_again_url": reproposal.url if (reproposal := find_reproposal(rollback, plan)) else "",
         "fallback": find_fallback(rollback, plan, steps),
         "title": rollback.approval_request.title,
-        "status_summary": _describe_partial_failure(rollback, steps, changes)
-        or _format_status_summary(rollback, steps, traffic_steps, health, blocker),
+        "status_summary": _format_status_summary(rollback, steps, traffic_steps, health, blocker),
         "rollout_progress": _get_rollout_progress(traffic_steps),
         "pin": _get_active_pin(rollback),
         "freezes": freezes,
@@ -284,20 +284,11 @@ def _get_active_pin(rollback: Rollback) -> Pin | None:
     return Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None).first()
 
 
-def _describe_partial_failure(rollback: Rollback, steps: list[Step], changes: list[Change]) -> str:
-    """Summarize a run that failed after making changes; return an empty string for any other run."""
-    cause = describe_failure(steps, changes) if rollback.state == "failed" else ""
-    return f"{cause} {summarize(changes)}".strip() if cause else ""
-
-
-def _build_changes_context(rollback: Rollback, changes: list[Change]) -> dict[str, Any]:
-    """Return the number of steps per effect and, for a failed or cancelled run, the steps themselves."""
+def _format_change_counts(changes: list[Change]) -> str:
+    """Return the number of steps per effect."""
     groups = group_by_effect(changes)
     counts = [f"{len(group)} {effect.label.lower()}" for effect, group in groups if effect != Effect.UNCHANGED]
-    return {
-        "changes": groups if rollback.state in {"failed", "cancelled"} else [],
-        "change_count": " · ".join(counts) or "no changes made",
-    }
+    return " · ".join(counts) or "no changes made"
 
 
 def _format_status_summary(
@@ -306,8 +297,6 @@ def _format_status_summary(
     """Return one or two sentences on what the run is doing and whether it is having an effect."""
     if rollback.state == "succeeded":
         return f"All required steps completed. {_describe_error_rate(health)}"
-    if rollback.state == "cancelled":
-        return "No further steps will run. See the list for the steps that were applied."
     if rollback.state not in {"queued", "running"}:
         return format_with_versions(rollback.reason, rollback)
     if waiting_step_row := find_step_awaiting_approval(steps):

@@ -20,18 +20,18 @@ from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.interventions import diagnosis, requests, results
+from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.interventions.options import is_in_hold_period, list_operators, list_options, needs_decision
-from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
-from apps.rollbacks.progress.steps import build_indicators, format_with_versions, get_support_url
+from apps.rollbacks.progress.steps import format_with_versions, get_display_state, get_support_url
 from apps.rollbacks.views.viewer_context import build_cancel_dialog, get_available_actions, get_rollback_or_404
 from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
-OPTION_NAMES = {"look", "retry", "adoption", "skip", "compensation", "cancellation"}
+OPTION_NAMES = {"retry", "adoption", "skip", "compensation", "cancellation"}
 
 
 @require_GET
@@ -54,7 +54,7 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     """Apply the selected option. Invalid input renders the form again with the error and the submitted values."""
     rollback = get_rollback_or_404(request, pk)
     selected = request.POST.get("choice", "")
-    if selected not in OPTION_NAMES - {"look"}:
+    if selected not in OPTION_NAMES:
         return redirect("rollbacks:decision", rollback.pk, position)
     if selected == "retry" and find_replacement(rollback, position):  # accepting them is an approval
         require_recent_sign_in(request, next_url=reverse("rollbacks:decision", args=[rollback.pk, position]))
@@ -85,21 +85,31 @@ def _render_page(
 ) -> HttpResponse:
     choices = list_options(rollback, step, request.person)
     submitted = {name: request.POST.get(name, "") for name in ("choice", "reason", "evidence")}
-    default_choice = next((choice.name for choice in choices if not choice.why_not), "")
+    available = [choice.name for choice in choices if not choice.why_not]
+    requested = submitted["choice"] or request.GET.get("choice", "")
     steps = list(rollback.steps.prefetch_related("attempts"))
     plan = load_plan(rollback)
     rows = annotate_cleanup(
-        ({"position": run_step.position, "state": run_step.state, "title": run_step.name} for run_step in steps),
+        (
+            {
+                "position": run_step.position,
+                "state": run_step.state,
+                "title": run_step.name,
+                **get_display_state(rollback, run_step, spec),
+            }
+            for run_step, spec in zip(steps, plan["steps"], strict=True)
+        ),
         list_active_toggles(rollback, plan, steps),
     )
     summary = summarise_effects(steps)
+    failure = build_summary(rollback, plan, steps)
     context = {
         "rollback": rollback,
         "incident": rollback.incident,
         "step": step,
-        "steps": steps,
-        "title": _get_title(rollback, step),
-        "status_summary": format_with_versions(_get_summary(rollback, step), rollback),
+        "steps": rows,
+        "failure": failure if failure and failure.step == step else None,
+        "step_message": format_with_versions(step.message, rollback),
         "needs_decision": needs_decision(rollback, step),
         "in_hold_period": is_in_hold_period(rollback, step),
         "effect_summary": summary,
@@ -108,10 +118,10 @@ def _render_page(
         **_build_readings_context(rollback, step),
         "step_spec": load_planned_steps(rollback)[step.position].spec,
         "fallback": find_fallback(rollback, plan, steps),
-        "indicators": build_indicators(step, rollback),
         "support": get_support_url(step),
         "options": choices,
-        "selected_option": submitted["choice"] or default_choice,
+        "selected_option": requested if requested in available else next(iter(available), ""),
+        "is_choice_made": requested in available,
         "submitted": submitted,
         "error": error,
         "operators": list_operators(rollback),
@@ -126,36 +136,14 @@ def _render_page(
 
 def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, Any]:
     """Return the stored and live readings. Call outside a transaction."""
+    readings = [*diagnosis.list_stored_readings(rollback, step), *diagnosis.fetch_readings(rollback, step)]
     return {
         "rollback": rollback,
         "step": step,
         "provider": diagnosis.get_source_name(step),
-        "readings": [*diagnosis.list_stored_readings(rollback, step), *diagnosis.fetch_readings(rollback, step)],
+        "readings": diagnosis.collapse_readings(readings),
         "observed_at": timezone.now(),
     }
-
-
-def _get_title(rollback: Rollback, step: Step) -> str:
-    if awaits_resume(rollback, step):
-        return f"Step {step.position} could not be undone" if is_next_to_undo(rollback, step) else "Run stopped"
-    if step.kind == "human":
-        return step.name
-    if results.is_approval_denied(step):
-        return f"Step {step.position} was not approved"
-    if step.state == "unknown" and not any(attempt.sent_at for attempt in step.attempts.all()):
-        return f"Step {step.position} needs a decision"
-    return {
-        "unknown": f"Outcome of step {step.position} is unknown",
-        "failed": f"Step {step.position} failed",
-    }.get(step.state, step.name)
-
-
-def _get_summary(rollback: Rollback, step: Step) -> str:
-    """Return the first sentence of the reason for waiting. For an unapproved step, skip the one in the heading."""
-    message = "" if awaits_resume(rollback, step) else step.message
-    if results.is_approval_denied(step):
-        message = step.message.partition(". ")[2]
-    return (message or rollback.reason).split(". ")[0].rstrip(".") + "."
 
 
 def _get_step(rollback: Rollback, position: int) -> Step:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
@@ -17,20 +17,23 @@ from apps.accounts.permissions import may
 from apps.accounts.reauthentication import get_methods, has_recent_sign_in, pop_pending_form
 from apps.accounts.requests import Request
 from apps.approvals import permissions as approvals
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import self_approval
+from apps.approvals.requests.reminders import UnreachableApprovers, find_unreachable
 from apps.approvals.rules.slots import join_names
 from apps.approvals.single_operator import may_work_alone
 from apps.incidents.page.situation import build_header_context
 from apps.rollbacks import paused_runs, permissions
 from apps.rollbacks.effects import EffectSummary, summarise_effects
-from apps.rollbacks.interventions.options import describe_cancellation
+from apps.rollbacks.interventions.options import StepOption, describe_cancellation, list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.run_page import build_shared_context, with_page_relations
 from apps.timeline.clock import database_now
 from apps.timeline.exceptions import NotFoundError
@@ -180,15 +183,31 @@ def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollb
     return rollback
 
 
+def _list_step_options(rollback: Rollback, step: Step | None, person: Person) -> list[StepOption]:
+    """Return the viewer's options if the run waits for a decision."""
+    return list_options(rollback, step, person) if step and rollback.state == "needs_operator" else []
+
+
+def _list_unreachable(approval_requests: Iterable[ApprovalRequest], viewer: Person) -> list[UnreachableApprovers]:
+    """Return the warnings about approvers whom the viewer should call."""
+    warnings = (find_unreachable(approval_request, viewer=viewer) for approval_request in approval_requests)
+    return list(filter(None, warnings))
+
+
 def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
     """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
     plan, steps = load_plan(rollback), list(rollback.steps.prefetch_related("attempts"))
     active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
     rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
+    current_step = find_current_step(rollback, steps, active_toggles)
+    may_await_approval = rollback.state == "needs_operator" or any(step.agreement == "asked" for step in steps)
+    step_requests = get_open_requests([step.pk for step in steps]) if may_await_approval else ()
     return {
         "rollback": rollback,
         "effect_summary": summary,
-        "current_step": find_current_step(rollback, steps, active_toggles),
+        "current_step": current_step,
+        "step_options": _list_step_options(rollback, current_step, person),
+        "unreachable_warnings": _list_unreachable(step_requests, person),
         "cancel_dialog": build_cancel_dialog(rollback, rows, summary),
         "actions": get_available_actions(rollback, person, rows, summary),
     }
@@ -199,8 +218,13 @@ def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryD
     shared_context = build_shared_context(rollback)
     submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
     incident_strip = build_header_context(rollback.incident)
+    cards = [shared_context["approval_card"], *shared_context["step_approval_cards"]]
     return {
         **shared_context,
+        "step_options": _list_step_options(rollback, shared_context["current_step"], request.person),
+        "unreachable_warnings": _list_unreachable(
+            (card["approval_request"] for card in cards if card["unreachable"]), request.person
+        ),
         "cancel_dialog": build_cancel_dialog(rollback, shared_context["steps"], shared_context["effect_summary"]),
         "ballot": build_ballot(rollback, request, shared_context["approval_card"], shared_context["plan"]),
         "actions": get_available_actions(

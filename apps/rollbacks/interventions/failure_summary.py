@@ -1,0 +1,324 @@
+"""Summarises a stuck, failed or cancelled run for pages, the API and notifications.
+
+The summary is derived from the state of steps and attempts. Stored messages are quoted, but never interpreted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from django.conf import settings
+from django.urls import reverse
+from django.utils.text import Truncator
+
+from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.providers import registry
+from apps.rollbacks import causes, events
+from apps.rollbacks.causes import Cause
+from apps.rollbacks.changes import Change, Effect, get_changes, get_step_change, group_by_effect, has_run
+from apps.rollbacks.effects import format_steps
+from apps.rollbacks.interventions.results import STUCK_STATES, is_approval_denied
+from apps.rollbacks.interventions.resume_point import find_current_step
+from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.replaced_credentials import find_replacement
+from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
+from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.rollbacks.progress.steps import format_with_versions
+from apps.rollbacks.states import APPLIED_STATES, RollbackState, StepState
+from apps.timeline.models import Event
+
+SUMMARISED_STATES = frozenset({RollbackState.NEEDS_OPERATOR, RollbackState.FAILED, RollbackState.CANCELLED})
+MAX_QUOTE_LENGTH = 160  # the attempts have the provider's full message
+MAX_LISTED_CHANGES = 3
+
+
+class StopKind(StrEnum):
+    """Why a run stopped at a step."""
+
+    FAILED = "failed"  # the step is known not to have completed
+    UNKNOWN = "unknown"  # a request may or may not have taken effect
+    UNVERIFIED = "unverified"  # every request was accepted, but the effect was not confirmed
+    BLOCKED = "blocked"  # no request was sent, or a check could not be run
+    MANUAL = "manual"
+    NOT_APPROVED = "not_approved"
+    UNDO_FAILED = "undo_failed"
+    INTERRUPTED = "interrupted"  # the step itself has no problem
+    CANCELLED = "cancelled"
+
+
+HEADLINES = {
+    StopKind.FAILED: "Step {position} failed",
+    StopKind.UNKNOWN: "Outcome of step {position} is unknown",
+    StopKind.UNVERIFIED: "Step {position} could not be verified",
+    StopKind.BLOCKED: "Step {position} is blocked",
+    StopKind.MANUAL: "Step {position} must be done manually",
+    StopKind.NOT_APPROVED: "Step {position} was not approved",
+    StopKind.UNDO_FAILED: "Step {position} could not be undone",
+    StopKind.INTERRUPTED: "Run stopped at step {position}",
+    StopKind.CANCELLED: "Cancelled at step {position}",
+}
+EFFECT_LABELS = {
+    Effect.CHANGED: "Changed",
+    Effect.PARTIAL: "Partially changed",
+    Effect.MANUAL: "Marked as done",
+    Effect.UNKNOWN: "Unknown",
+    Effect.UNDONE: "Undone",
+    Effect.UNCHANGED: "Not changed",
+}
+
+
+@dataclass(frozen=True)
+class SummaryRow:
+    """One line on the state of production. `key` is an `Effect` value, "not_run", "none" or "live"."""
+
+    key: str
+    label: str
+    text: str
+
+
+@dataclass(frozen=True)
+class FailureSummary:
+    """What stopped a run and what the run has changed.
+
+    `attempt_count` covers the request that failed. `live_version` is empty if it is not known.
+    """
+
+    kind: StopKind
+    step: Step
+    cause: Cause | None
+    error: str
+    advice: str
+    attempt_count: int
+    changes: Sequence[Change]
+    not_run: Sequence[int]
+    live_version: str
+    cancellation: str
+
+    @property
+    def title(self) -> str:
+        return HEADLINES[self.kind].format(position=self.step.position)
+
+    @property
+    def headline(self) -> str:
+        return f"{self.title}: {self.step.name}"
+
+    @property
+    def attempt_groups(self) -> list[AttemptGroup]:
+        return group_attempts(self.step.attempts.all())
+
+    @property
+    def step_url(self) -> str:
+        return reverse("rollbacks:decision", args=[self.step.rollback_id, self.step.position])
+
+    @property
+    def connection_url(self) -> str:
+        """The page of the connection that an operator can fix, or ""."""
+        if self.cause is None or not causes.is_fixable(self.cause):
+            return ""
+        return reverse("providers:connection", args=[self.cause["connection"]["id"]])
+
+    @property
+    def rows(self) -> list[SummaryRow]:
+        """What has changed, what is unknown and what has not changed, in that order."""
+        rows = [
+            SummaryRow(effect.value, EFFECT_LABELS[effect], _format_changes(group, effect))
+            for effect, group in group_by_effect(self.changes)
+        ]
+        if all(change.effect == Effect.UNCHANGED for change in self.changes):
+            rows.insert(0, SummaryRow("none", "Changed", "Nothing in production"))
+        if self.not_run:
+            rows.append(SummaryRow("not_run", "Not run", format_steps(self.not_run).capitalize()))
+        return [*rows, SummaryRow("live", "Last seen live", self.live_version or "Unknown")]
+
+    @property
+    def lines(self) -> list[str]:
+        """The summary as plain text."""
+        sentences = (self.headline, self.cancellation, self.error, self.advice)
+        return [*filter(None, sentences), *(f"{row.label}: {row.text}" for row in self.rows)]
+
+    @property
+    def brief(self) -> str:
+        """What failed, why, and what may have been left changed, as one paragraph."""
+        lasting = (row for row in self.rows if row.key not in {Effect.UNCHANGED, "not_run", "live"})
+        sentences = (self.headline, self.error, *(f"{row.label}: {row.text}" for row in lasting))
+        return " ".join(map(as_sentence, filter(None, sentences)))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the API representation."""
+        return {
+            "kind": self.kind.value,
+            "position": self.step.position,
+            "headline": self.headline,
+            "error": self.error,
+            "advice": self.advice,
+            "cause": self.cause,
+            "attempt_count": self.attempt_count,
+            "attempts": [group.as_json() for group in self.attempt_groups],
+            "effects": {
+                effect.value: [change.position for change in self.changes if change.effect == effect]
+                for effect in Effect
+            },
+            "not_run": list(self.not_run),
+            "live_version": self.live_version or None,
+            "lines": self.lines,
+            "connection_url": settings.BASE_URL + self.connection_url if self.connection_url else None,
+            "html_url": settings.BASE_URL + self.step_url,
+        }
+
+
+def load_summary(rollback: Rollback) -> FailureSummary | None:
+    """Load the run's plan and steps, then call `build_summary`."""
+    return build_summary(rollback, load_plan(rollback), list(rollback.steps.prefetch_related("attempts")))
+
+
+def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> FailureSummary | None:
+    """Return the summary of an approved run that is stuck, failed or cancelled; otherwise None.
+
+    The steps' attempts should be prefetched.
+    """
+    if rollback.state not in SUMMARISED_STATES or rollback.approved_at is None or not steps:
+        return None
+    step = _find_stopped_step(rollback, plan, steps)
+    kind = _classify(rollback, plan, step)
+    attempts = _list_failed_attempts(step, "compensate" if kind == StopKind.UNDO_FAILED else "apply")
+    cause = step.cause or (attempts[-1].cause if attempts and kind == StopKind.CANCELLED else None)
+    changes = _list_changes(plan, steps)
+    return FailureSummary(
+        kind=kind,
+        step=step,
+        cause=cause,
+        error=format_with_versions(_describe_error(rollback, step, kind, cause, attempts), rollback),
+        advice=_get_advice(rollback, step, cause),
+        attempt_count=len(attempts),
+        changes=changes,
+        not_run=[other.position for other in steps if other.state == StepState.PENDING and not has_run(other)],
+        live_version=_get_live_version(rollback, plan, changes),
+        cancellation=_describe_cancellation(rollback),
+    )
+
+
+def _find_stopped_step(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> Step:
+    """Return the step that awaits a decision or, once the run has ended, the first that did not finish."""
+    if rollback.state == RollbackState.NEEDS_OPERATOR:
+        return find_current_step(rollback, steps, list_active_toggles(rollback, plan, steps)) or steps[-1]
+    return next((step for step in steps if not step.is_finished), steps[-1])
+
+
+def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
+    if rollback.state == RollbackState.CANCELLED:
+        return StopKind.CANCELLED
+    is_undoing = rollback.state == RollbackState.NEEDS_OPERATOR and rollback.compensating
+    if is_undoing and any(attempt.kind == "compensate" for attempt in step.attempts.all()):
+        return StopKind.UNDO_FAILED
+    if is_approval_denied(step):
+        return StopKind.NOT_APPROVED
+    if step.kind == "human" and step.state == StepState.RUNNING:
+        return StopKind.MANUAL
+    if step.state not in STUCK_STATES:
+        return StopKind.INTERRUPTED
+    if step.kind != "action" or not has_run(step):
+        return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
+    if step.applied_at:
+        return StopKind.FAILED if step.state == StepState.FAILED else StopKind.UNVERIFIED
+    is_unknown = get_step_change(step, plan["steps"][step.position - 1]).effect == Effect.UNKNOWN
+    return StopKind.UNKNOWN if is_unknown else StopKind.FAILED
+
+
+def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
+    """Return the effects on production, and the messages that may or may not have been sent."""
+    messages = (
+        get_step_change(step, plan["steps"][step.position - 1])
+        for step in steps
+        if step.kind == "action" and step.role in MESSAGE_ROLES
+    )
+    return [*get_changes(steps, plan), *(change for change in messages if change.effect == Effect.UNKNOWN)]
+
+
+def _list_failed_attempts(step: Step, kind: str) -> list[Attempt]:
+    """Return the attempts for the part that was tried last, or none if it was applied in the end."""
+    attempts = sorted(
+        (attempt for attempt in step.attempts.all() if attempt.kind == kind),
+        key=lambda attempt: (attempt.intended_at, attempt.number),
+    )
+    if not attempts or attempts[-1].state in APPLIED_STATES:
+        return []
+    return [attempt for attempt in attempts if attempt.part == attempts[-1].part]
+
+
+def _describe_error(
+    rollback: Rollback, step: Step, kind: StopKind, cause: Cause | None, attempts: Sequence[Attempt]
+) -> str:
+    """Describe the provider's response. If no provider error stopped the step, quote the engine's reason."""
+    if cause:
+        return _describe_cause(cause, attempts)
+    if kind == StopKind.MANUAL or (kind == StopKind.CANCELLED and step.state not in STUCK_STATES):
+        return ""
+    if rollback.state == RollbackState.NEEDS_OPERATOR:
+        return rollback.reason
+    if attempts and attempts[-1].status:  # recorded before attempts had causes
+        return f"{registry.get_provider(step.provider).name} returned {attempts[-1].status}."
+    return step.message
+
+
+def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
+    """Describe the cause, with the number of attempts that it ended."""
+    quote = Truncator(cause["provider_message"]).chars(MAX_QUOTE_LENGTH)
+    shortened: Cause = {**cause, "provider_message": quote}
+    if cause["phase"] != "request" or not attempts:
+        return causes.describe(shortened)
+    repeat_count = len(group_attempts(attempts)[-1].attempts)
+    sentences = [causes.describe(shortened, repeat_count)]
+    if cause["status"] is None and not quote:  # only the adapter knows what went wrong
+        sentences.append(f"Last attempt: {Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)}")
+    if len(attempts) == 1:
+        sentences.append("1 attempt was made.")
+    elif len(attempts) > repeat_count:
+        sentences.append(f"{len(attempts)} attempts were made in total.")
+    return " ".join(sentences)
+
+
+def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:
+    """Return how to remove a fixable cause while the run can still be retried."""
+    if rollback.state != RollbackState.NEEDS_OPERATOR or cause is None or not causes.is_fixable(cause):
+        return ""
+    replacement = find_replacement(rollback, step.position)
+    return replacement.operator_message if replacement else causes.get_advice(cause)
+
+
+def _get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[Change]) -> str:
+    """Return the last known live version, unless an unconfirmed step of the run may have replaced it."""
+    switching = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
+    unconfirmed = {Effect.UNKNOWN, Effect.PARTIAL, Effect.MANUAL}
+    if any(change.position in switching and change.effect in unconfirmed for change in changes):
+        return ""
+    live = rollback.environment.live
+    return live.version if live else ""
+
+
+def _describe_cancellation(rollback: Rollback) -> str:
+    """Return who cancelled the run and why, or "". One query for a cancelled run."""
+    if rollback.state != RollbackState.CANCELLED:
+        return ""
+    cancellations = Event.objects.filter(
+        organisation_id=rollback.organisation_id,
+        subject_kind="rollback",
+        subject_id=str(rollback.pk),
+        kind=events.CANCEL_REQUESTED.name,
+    )
+    event = cancellations.order_by("pk").first()
+    return as_sentence(f"Cancelled by {event.actor_name}: {event.details['reason']}" if event else rollback.reason)
+
+
+def _format_changes(changes: Sequence[Change], effect: Effect) -> str:
+    """List the changes. Only the list of steps that changed nothing is shortened."""
+    if effect != Effect.UNCHANGED:
+        return "; ".join(map(str, changes))
+    names = [change.name for change in changes]
+    if len(names) > MAX_LISTED_CHANGES:
+        names[MAX_LISTED_CHANGES - 1 :] = [f"{len(names) - MAX_LISTED_CHANGES + 1} more steps"]
+    return "; ".join(names)

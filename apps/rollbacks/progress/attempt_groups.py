@@ -1,0 +1,75 @@
+"""Collapses a step's identical attempts into one row each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import groupby
+from typing import Any
+
+from apps.rollbacks.effects import format_ranges
+from apps.rollbacks.models import Attempt
+from apps.rollbacks.states import AttemptState
+
+# The mark and the outcome for each state. Only an attempt that took effect is marked as passed.
+OUTCOMES: dict[str, tuple[str, str]] = {
+    AttemptState.SUCCEEDED: ("passed", "accepted"),
+    AttemptState.RECONCILED_APPLIED: ("passed", "confirmed as applied"),
+    AttemptState.REJECTED: ("failed", "rejected"),
+    AttemptState.NOT_SENT: ("failed", "not sent"),
+    AttemptState.RECONCILED_NOT_APPLIED: ("failed", "failed, confirmed as not applied"),
+    AttemptState.AMBIGUOUS: ("unknown", "no conclusive response"),
+    AttemptState.CONFLICT: ("unknown", "outcome unknown"),
+    AttemptState.IN_FLIGHT: ("running", "in progress"),
+}
+
+
+@dataclass(frozen=True)
+class AttemptGroup:
+    """Consecutive attempts for the same part that ended in the same way, oldest first."""
+
+    attempts: tuple[Attempt, ...]
+
+    @property
+    def latest(self) -> Attempt:
+        return self.attempts[-1]
+
+    @property
+    def mark(self) -> str:
+        return OUTCOMES[self.latest.state][0]
+
+    @property
+    def started_at(self) -> datetime:
+        return self.attempts[0].intended_at
+
+    @property
+    def title(self) -> str:
+        """The attempt numbers and their outcome: "Attempts 1–5 for new-checkout: rejected"."""
+        noun = "Undo attempt" if self.latest.kind == "compensate" else "Attempt"
+        numbers = format_ranges([attempt.number for attempt in self.attempts])
+        part = f" for {self.latest.part}" if self.latest.part else ""
+        return f"{noun}{'s' if len(self.attempts) > 1 else ''} {numbers}{part}: {OUTCOMES[self.latest.state][1]}"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the API representation."""
+        return {
+            "kind": self.latest.kind,
+            "part": self.latest.part,
+            "state": self.latest.state,
+            "status": self.latest.status,
+            "count": len(self.attempts),
+            "first_at": self.started_at,
+            "last_at": self.latest.intended_at,
+        }
+
+
+def group_attempts(attempts: Iterable[Attempt]) -> list[AttemptGroup]:
+    """Group attempts in chronological order."""
+    ordered = sorted(attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
+    return [AttemptGroup(tuple(group)) for _, group in groupby(ordered, key=_get_identity)]
+
+
+def _get_identity(attempt: Attempt) -> tuple[Any, ...]:
+    """Messages are left out, because providers often include a request ID in them."""
+    return attempt.kind, attempt.part, attempt.state, attempt.status, attempt.cause and attempt.cause["category"]

@@ -1,0 +1,106 @@
+"""The summary of a stuck, failed or cancelled run, for each idempotency class and provider fault."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import pytest
+
+from apps.accounts.models import Person
+from apps.communications.notifications.run_messages import build_stopped_message
+from apps.rollbacks import hooks
+from apps.rollbacks.api.serializers import as_json
+from apps.rollbacks.interventions import diagnosis, requests
+from apps.rollbacks.interventions.failure_summary import load_summary
+from apps.rollbacks.models import Rollback
+from rollback_portal.client.watching import run_lines
+from tests.accounts.conftest import sign_in
+from tests.html import compact_html
+from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.faulty_runs import FAULTS, cancel, publish_playbook, run_into_fault
+from tests.rollbacks.test_gates import vote
+
+# Per fault: the summary's kind, the cause's category and status, the number of attempts and the effect of the step.
+RETRIED = {
+    "500": ("failed", "server_error", 500, 2, "unchanged"),
+    "401": ("failed", "credentials", 401, 1, "unchanged"),
+    "429": ("failed", "rate_limit", 429, 2, "unchanged"),
+    "timeout": ("failed", "no_response", None, 2, "unchanged"),
+    "cancelled": ("cancelled", "server_error", 500, 1, "unchanged"),
+}
+UNREPEATABLE = {
+    "500": ("unknown", "server_error", 500, 1, "unknown"),
+    "401": ("failed", "credentials", 401, 1, "unchanged"),
+    "429": ("failed", "rate_limit", 429, 1, "unchanged"),
+    "timeout": ("unknown", "no_response", None, 1, "unknown"),
+    "cancelled": ("cancelled", "server_error", 500, 1, "unknown"),
+}
+
+
+@pytest.fixture
+def stuck(scenario: Scenario) -> Rollback:
+    """A run that disabled two flags and then got a 500 from Vercel three times."""
+    return run_into_fault(scenario, publish_playbook(scenario, "A"), "A", "500", max_attempts=3)
+
+
+@pytest.mark.parametrize(("class_name", "expected"), [*((name, RETRIED) for name in "ABC"), ("D", UNREPEATABLE)])
+def test_summary_reports_cause_attempts_and_effect(
+    scenario: Scenario, settings: Any, class_name: str, expected: dict[str, tuple[Any, ...]]
+) -> None:
+    revision, results, call_seconds = publish_playbook(scenario, class_name), {}, settings.ENGINE_CALL_SECONDS
+    for fault in FAULTS:
+        settings.ENGINE_CALL_SECONDS = 0.4 if fault == "timeout" else call_seconds
+        rollback = run_into_fault(scenario, revision, class_name, fault, max_attempts=2)
+        summary = as_json(rollback)["failure_summary"]
+        effect = next(name for name, positions in summary["effects"].items() if 2 in positions)
+        cause = summary["cause"] or {}
+        results[fault] = (summary["kind"], cause.get("category"), cause.get("status"), summary["attempt_count"], effect)
+        assert (summary["position"], summary["not_run"], len(summary["attempts"])) == (2, [3, 4], 1), fault
+        assert bool(summary["connection_url"]) == (fault == "401")
+        options = {option["name"] for option in summary["options"]}
+        assert options == (set() if fault == "cancelled" else {"retry", "skip", "adoption", "cancellation"})
+        if fault != "cancelled":
+            cancel(scenario, rollback)
+    assert results == expected
+
+
+def test_every_channel_shows_the_same_summary(scenario: Scenario, stuck: Rollback) -> None:
+    summary, message, browser = load_summary(stuck), build_stopped_message(stuck), sign_in(scenario.rae)
+    assert summary
+    assert message
+    assert all(word in summary.error for word in ("Vercel", "500", "3 attempts"))
+    decision_page = compact_html(browser.get(message.link_path))
+    texts = [
+        compact_html(browser.get(f"/rollbacks/{stuck.pk}/")),
+        decision_page,
+        str(hooks.get_next_step(scenario.incident, None)),
+        "\n".join(run_lines(as_json(stuck))),
+        message.body,
+    ]
+    for text in texts:
+        assert all(part in text for part in (summary.headline, summary.error, "new-share-links"))
+    # One row for the verified first step and one for all three attempts.
+    assert re.findall(r'<li data-mark="(\w+)"', decision_page) == ["passed", "failed"]
+
+
+def test_only_operators_can_retry_from_the_run_page(scenario: Scenario, stuck: Rollback) -> None:
+    path, retry_button = f"/rollbacks/{stuck.pk}/", 'name="choice" value="retry"'
+    assert retry_button not in compact_html(sign_in(scenario.cleo).get(f"{path}actions/"))
+    browser = sign_in(scenario.rae)
+    assert retry_button in compact_html(browser.get(f"{path}actions/"))
+    assert 'value="skip" checked' in compact_html(browser.get(f"{path}steps/2/?choice=skip"))
+    browser.post(f"{path}steps/2/decision/", {"choice": "retry", "reason": "No reason given"})
+    stuck.refresh_from_db()
+    assert (stuck.state, as_json(stuck)["failure_summary"]) == ("running", None)
+
+
+def test_step_marked_as_done_is_not_reported_as_verified(
+    scenario: Scenario, stuck: Rollback, second_operator: Person
+) -> None:
+    vote(requests.request_adoption(stuck, 2, by=scenario.rae, reason="Switched", evidence="Dashboard"), second_operator)
+    scenario.outside.inject_fault("status", slug="upstash", status=401, reads=None, times=99)
+    summary = as_json(scenario.run(stuck))["failure_summary"]
+    assert (summary["effects"]["changed"], summary["effects"]["manual"], summary["live_version"]) == ([1], [2], None)
+    findings = diagnosis.list_findings(stuck, stuck.steps.get(position=3))
+    assert [finding.mark for finding in findings[:2]] == ["passed", "unknown"]
