@@ -79,6 +79,7 @@ nav:
           - how-to/import-a-runbook.md
           - how-to/automatic-rollbacks.md
       - Operations:
+          - how-to/stopped-rollback.md
           - how-to/monitoring.md
           - how-to/backup-and-restore.md
           - how-to/upgrade.md

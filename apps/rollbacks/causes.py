@@ -68,7 +68,8 @@ def describe(cause: Cause, attempt_count: int = 1) -> str:
     text += PHASE_CLAUSES.get(cause["phase"], "")
     if attempt_count > 1:
         text += f" on {attempt_count} attempts"
-    return f"{text}: “{cause['provider_message']}”." if cause["provider_message"] else f"{text}."
+    quote = cause["provider_message"].removesuffix(".")
+    return f"{text}: “{quote}”." if quote else f"{text}."
 
 
 def get_advice(cause: Cause) -> str:

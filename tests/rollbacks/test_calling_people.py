@@ -108,7 +108,7 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
     mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
     assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", scenario.rae)
     assert "Last seen live: v2.30.4" in mail.text
-    assert "Changed: Put the previous version back" in mail.text
+    assert "Changed, not undone: Put the previous version back" in mail.text
 
 
 def test_chat_step_mentions_playbook_role_but_not_role_in_incident_title(scenario: Scenario) -> None:

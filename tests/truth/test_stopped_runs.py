@@ -10,7 +10,7 @@ from apps.rollbacks.api.serializers import as_json
 from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
 from tests.html import compact_html
-from tests.rollbacks.conftest import Scenario, scenario  # noqa: F401 - a fixture
+from tests.rollbacks.conftest import Scenario, _disable_notifications, scenario  # noqa: F401 - fixtures
 from tests.rollbacks.faulty_runs import cancel
 from tests.rollbacks.test_changes import CACHE, DEPLOY, FAILING_CHECK, FLAG_NAMES, FLAGS, logged_loss, start
 from tests.truth.audit import Audit

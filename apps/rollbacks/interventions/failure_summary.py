@@ -63,11 +63,11 @@ HEADLINES = {
     StopKind.CANCELLED: "Cancelled at step {position}",
 }
 EFFECT_LABELS = {
-    Effect.CHANGED: "Changed",
+    Effect.CHANGED: "Changed, not undone",
     Effect.PARTIAL: "Partially changed",
     Effect.MANUAL: "Marked as done",
     Effect.UNKNOWN: "Unknown",
-    Effect.UNDONE: "Undone",
+    Effect.UNDONE: "Changed, then undone",
     Effect.UNCHANGED: "Not changed",
 }
 
@@ -271,15 +271,14 @@ def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
     shortened: Cause = {**cause, "provider_message": quote}
     if cause["phase"] != "request" or not attempts:
         return causes.describe(shortened)
-    repeat_count = len(group_attempts(attempts)[-1].attempts)
-    sentences = [causes.describe(shortened, repeat_count)]
     if cause["status"] is None and not quote:  # only the adapter knows what went wrong
-        sentences.append(f"Last attempt: {Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)}")
+        text, described_count = f"Last attempt: {Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)}", 1
+    else:
+        described_count = len(group_attempts(attempts)[-1].attempts)
+        text = causes.describe(shortened, described_count)
     if len(attempts) == 1:
-        sentences.append("1 attempt was made.")
-    elif len(attempts) > repeat_count:
-        sentences.append(f"{len(attempts)} attempts were made in total.")
-    return " ".join(sentences)
+        return f"{text} One attempt was made."
+    return text if described_count == len(attempts) else f"{text} {len(attempts)} attempts were made in total."
 
 
 def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:

@@ -63,6 +63,7 @@ class StepOption:
     evidence: bool = False
     icon: str = "check"
     short_title: str = ""
+    is_suggested: bool = False  # highlighted and preselected; never for a choice that rests on an unknown outcome
     is_immediate: bool = False  # safe to apply with one press: it needs no approval and cannot repeat an effect
 
     @property
@@ -111,6 +112,7 @@ def _build_credentials_option(
         why_not="" if permission else permission.reason,
         icon="play",
         short_title="Continue",
+        is_suggested=True,
     )
 
 
@@ -203,6 +205,7 @@ def _build_retry_option(
         "No approval needed",
         denial_reason,
         icon="play",
+        is_suggested=True,
         is_immediate=True,
     )
 
@@ -271,6 +274,7 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
             "No approval needed",
             denial_reason,
             evidence=True,
+            is_suggested=True,
         ),
         _build_skip_option(rollback, step, denial_reason),
     ]
@@ -290,7 +294,11 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
         title = "Resume run"
         text = "The run resumes where it stopped. The next step is checked before any request is sent."
     label = "Retry undo" if is_next_to_undo(rollback, step) else "Resume"
-    choices = [StepOption("retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label)]
+    choices = [
+        StepOption(
+            "retry", title, text, "No approval needed", denial_reason, icon="play", short_title=label, is_suggested=True
+        )
+    ]
     return (
         [*choices, _build_skip_option(rollback, step, denial_reason)]
         if step.state == "pending" and step.kind != "gate"
@@ -315,6 +323,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             denial_reason,
             icon="users",
             short_title="Request again",
+            is_suggested=True,
         ),
         StepOption(
             "compensation",

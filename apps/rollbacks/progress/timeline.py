@@ -5,7 +5,6 @@ The incident timeline, the audit log and the API still include every event.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -79,10 +78,6 @@ STATE_BY_KIND = {
 }
 
 
-# Older versions wrote "Done" or "Applied".
-EFFECT_SUMMARY_RE = re.compile(r"(?:Completed|Done|Applied): (?!.*(?:Completed|Done|Applied): ).*")
-
-
 @dataclass(frozen=True)
 class RunTimelineEntry:
     """One timeline entry. The field names match `parts/_timeline_entry.html`."""
@@ -101,8 +96,7 @@ def list_run_entries(rollback: Rollback, plan: PlanDocument) -> list[RunTimeline
     """Return the run's most recent timeline entries, latest first. One query."""
     step_kinds = {spec["position"]: spec["kind"] for spec in plan["steps"]}
     latest_events = list(_query_events(rollback).order_by("-seq")[:MAX_EVENTS_READ])
-    finished_positions = {event.details.get("position") for event in latest_events if event.kind in STEP_END_KINDS}
-    visible_events = [event for event in latest_events if not _is_hidden(event, finished_positions)]
+    visible_events = _drop_outdated(latest_events)
     lines = [
         replace(line, text=format_with_versions(line.text, rollback))
         for line in _iter_entries(visible_events, step_kinds)
@@ -128,8 +122,19 @@ def _query_events(rollback: Rollback) -> Any:
     )
 
 
-def _is_hidden(event: Event, finished_positions: set[Any]) -> bool:
-    return event.kind in INTERIM_KINDS and event.details.get("position") in finished_positions
+def _drop_outdated(latest_events: Iterable[Event]) -> Iterable[Event]:
+    """Drop the interim events that a later one repeats, or that precede their step's end or its stop."""
+    concluded_positions, newer_messages = set(), set()
+    for event in latest_events:
+        position = event.details.get("position")
+        if event.kind in (*STEP_END_KINDS, events.NEEDS_OPERATOR.name):
+            concluded_positions.add(position)
+        elif event.kind in INTERIM_KINDS:
+            message = (position, event.details.get("message"))
+            if position in concluded_positions or message in newer_messages:
+                continue
+            newer_messages.add(message)
+        yield event
 
 
 def _iter_entries(visible_events: Iterable[Event], step_kinds: Mapping[int, str]) -> Iterable[RunTimelineEntry]:
@@ -161,10 +166,8 @@ def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
 
 def _build_entry(event: Event) -> RunTimelineEntry:
     base_entry = build_entry(event)
-    text = base_entry.text.strip()
-    # Omit the cause of a failed run, which the step's own entry already shows.
-    if event.kind == events.FAILED.name and (summary_match := EFFECT_SUMMARY_RE.search(text)):
-        text = f"Run failed. {summary_match[0]}"
+    # The page's summary and the step's own entry already explain a failure.
+    text = "Run failed." if event.kind == events.FAILED.name else base_entry.text.strip()
     state, subject_kind = STATE_BY_KIND.get(event.kind, ("", ""))
     return RunTimelineEntry(
         base_entry.id, base_entry.at, text, base_entry.icon, state, subject_kind, base_entry.actor, base_entry.note

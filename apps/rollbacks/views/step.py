@@ -86,6 +86,7 @@ def _render_page(
     choices = list_options(rollback, step, request.person)
     submitted = {name: request.POST.get(name, "") for name in ("choice", "reason", "evidence")}
     available = [choice.name for choice in choices if not choice.why_not]
+    suggested = next((choice.name for choice in choices if choice.is_suggested and not choice.why_not), "")
     requested = submitted["choice"] or request.GET.get("choice", "")
     steps = list(rollback.steps.prefetch_related("attempts"))
     plan = load_plan(rollback)
@@ -120,7 +121,8 @@ def _render_page(
         "fallback": find_fallback(rollback, plan, steps),
         "support": get_support_url(step),
         "options": choices,
-        "selected_option": requested if requested in available else next(iter(available), ""),
+        "selected_option": requested if requested in available else suggested,
+        "has_options": bool(available),
         "is_choice_made": requested in available,
         "submitted": submitted,
         "error": error,
