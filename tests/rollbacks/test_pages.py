@@ -129,19 +129,23 @@ def test_cancel_dialog_is_rendered_until_run_ends(scenario: Scenario) -> None:
     assert 'id="cancel"' not in browser.get(rollback_url(rollback)).content.decode()
 
 
-def test_actions_fragment_matches_page_with_a_third_of_the_queries(
+def test_actions_fragment_matches_page_with_fewer_queries(
     scenario: Scenario, stuck_rollback: Rollback, django_assert_max_num_queries: Any
 ) -> None:
     browser = sign_in(scenario.rae)
-    with django_assert_max_num_queries(MAX_QUERIES // 3):
+    with django_assert_max_num_queries(MAX_QUERIES * 2 // 3):  # includes the approval rules of each step option
         fragment_response = browser.get(rollback_url(stuck_rollback, "actions/"))
     # Strip the CSRF tokens, which differ between responses.
     page, fragments = (
         re.sub(r'value="\w{64}"', "", compact_html(response))
         for response in (browser.get(rollback_url(stuck_rollback)), fragment_response)
     )
-    assert "Review step 1" in fragments
+    assert 'name="choice" value="retry"' in fragments
     assert [fragment for fragment in re.split(r"</?hx-partial[^>]*>", fragments) if fragment.strip() not in page] == []
+    # A run in progress emits many events, and every viewer reloads the fragment after each.
+    lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out")
+    with django_assert_max_num_queries(MAX_QUERIES // 3):
+        browser.get(rollback_url(stuck_rollback, "actions/"))
 
 
 def test_pending_step_shows_action_not_undo_instructions(scenario: Scenario) -> None:

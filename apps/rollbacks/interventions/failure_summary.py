@@ -188,6 +188,8 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
     attempts = _list_failed_attempts(step, "compensate" if kind == StopKind.UNDO_FAILED else "apply")
     cause = step.cause or (attempts[-1].cause if attempts and kind == StopKind.CANCELLED else None)
     changes = _list_changes(plan, steps)
+    if kind == StopKind.MANUAL:  # it is still to be done, so it has no outcome yet
+        changes = [change for change in changes if change.position != step.position]
     return FailureSummary(
         kind=kind,
         step=step,
