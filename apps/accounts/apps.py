@@ -13,7 +13,7 @@ class AccountsConfig(AppConfig):
         """Register callbacks. Imports are local because models cannot be imported earlier."""
         from apps.accounts import lifecycle, mfa_policy, sessions
         from apps.accounts.dual_control import register_change_handler
-        from apps.accounts.people import duplicate_accounts, invitations
+        from apps.accounts.people import duplicate_accounts, invitations, invite_links
         from apps.accounts.people.people_picker import active_or_invited_picker, active_people_picker
         from apps.accounts.people.search import search_people
         from apps.accounts.permission_codes import SEE_INTERNAL
@@ -46,6 +46,7 @@ class AccountsConfig(AppConfig):
         register_change_handler("role.give", lifecycle.apply_approved_roles)
         register_change_handler("person.reactivate", lifecycle.apply_approved_reactivation)
         register_change_handler("person.apart", duplicate_accounts.apply_approved_distinction)
+        register_change_handler(invite_links.COPY_ACTION, invite_links.apply_approved_copy)
         register_change_handler("role.change", changes.apply_approved_change)
         register_change_handler("role.grant", changes.apply_approved_grant)
         register_change_handler("role.substitutes", changes.apply_approved_substitutes)

@@ -7,6 +7,13 @@ PERSON_ADDED = register_event_kind("person.added", "{actor} added {name} ({email
 PERSON_JOINED = register_event_kind("person.joined", "{name} accepted the invitation and joined the organisation.")
 INVITATION_DECLINED = register_event_kind("invitation.declined", "{name} declined the invitation.")
 INVITATION_REVOKED = register_event_kind("invitation.taken_back", "{actor} revoked the invitation for {name}.")
+INVITE_LINK_APPROVED = register_event_kind(
+    "invite_link.approved", "{actor} received approval to copy the invite link for {name}."
+)
+INVITE_LINK_COPIED = register_event_kind("invite_link.copied", "{actor} copied the invite link for {name} ({email}).")
+INVITE_LINK_USED = register_event_kind(
+    "invite_link.used", "{name} set up their account with the invite link that {copied_by} copied."
+)
 PERSON_RENAMED = register_event_kind("person.renamed", "{before} changed their name to {name}.")
 PERSON_DEACTIVATED = register_event_kind(
     "person.deactivated", "{actor} deactivated {name} and revoked their sessions and tokens."

@@ -11,7 +11,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Model
 from django.utils import timezone
 
-from apps.accounts import grants, sessions
+from apps.accounts import grants, membership, sessions
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, request_second_approval
 from apps.accounts.events import (
@@ -73,7 +73,7 @@ def add_person(
 
     Roles with sensitive permissions take effect only after a second person's approval (see `dual_control`). A person
     added by another person is invited and becomes active on acceptance (see `membership`); the command line skips both
-    steps.
+    steps, except that a user with an unverified email address is always invited.
 
     `password` applies only to a new user and never overwrites an existing one. Raises InvalidInputError for an invalid
     or duplicate email, or an unknown role.
@@ -83,7 +83,7 @@ def add_person(
     # Never fall back to User.name, which another organisation may have set.
     display_name = name.strip() or normalised_email.partition("@")[0]
     person = Person(organisation=organisation, email=normalised_email, name=display_name)
-    if by is not SYSTEM:
+    if by is not SYSTEM or User.objects.filter(email=normalised_email, is_email_unverified=True).exists():
         person.membership, person.active = Membership.INVITED, False
     _validate_fields(person)
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
@@ -277,9 +277,10 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
         f"Assign the {' and '.join(role.name for role in roles)} {'role' if len(roles) == 1 else 'roles'} to "
         f"{person.name}"
     )
-    return (
-        request_second_approval(SensitiveChange("role.give", person, title, arguments, permissions), by=by) is not None
+    change = SensitiveChange(
+        "role.give", person, title, arguments, permissions, membership.describe_copied_link(person)
     )
+    return request_second_approval(change, by=by) is not None
 
 
 def apply_approved_roles(by: Person, arguments: Mapping[str, Any]) -> None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from apps.accounts import grants
-from apps.accounts.events import INVITATION_DECLINED, PERSON_JOINED
+from apps.accounts.events import INVITATION_DECLINED, INVITE_LINK_COPIED, PERSON_JOINED
 from apps.accounts.models import Membership, Person, User
 from apps.timeline.audit_log import record_event
-from apps.timeline.exceptions import NotFoundError
+from apps.timeline.exceptions import ForbiddenError, NotFoundError
 from apps.timeline.isolation.row_security import unrestricted
+from apps.timeline.models import Event
 
 
 def list_invitations(user: User) -> list[Person]:
@@ -23,9 +25,18 @@ def list_invitations(user: User) -> list[Person]:
 
 @transaction.atomic
 def accept(person_id: UUID, *, by: User) -> Person:
-    """Join the organisation and activate the assigned roles. Raises NotFoundError if no invitation is pending."""
+    """Join the organisation and activate the assigned roles.
+
+    Raises NotFoundError if no invitation is pending, and ForbiddenError if the user's email address is unverified.
+    """
     with unrestricted():
         person = _lock_invitation(person_id, by)
+        if person.user and person.user.is_email_unverified:
+            raise ForbiddenError(
+                f"Your email address is not verified. To join {person.organisation.name}, open the link in the "
+                "invitation email. Nothing was changed.",
+                code="email_unverified",
+            )
         person.membership, person.active = Membership.ACCEPTED, True
         person.save(update_fields=["membership", "active"])
         for role in person.roles.select_related("group"):
@@ -52,8 +63,24 @@ def accept_sole_invitation(user: User) -> None:
     """
     with unrestricted():
         people = list(Person.objects.filter(user=user)[:2])
-    if len(people) == 1 and people[0].is_invited:
+    if len(people) == 1 and people[0].is_invited and not user.is_email_unverified:
         accept(people[0].pk, by=user)
+
+
+def get_events(person: Person, kind: str) -> QuerySet[Event]:
+    """Return the person's audit events of one kind, latest first."""
+    events = Event.objects.filter(organisation_id=person.organisation_id, subject_kind="person", kind=kind)
+    return events.filter(subject_id=str(person.pk)).order_by("-pk")
+
+
+def describe_copied_link(person: Person) -> str:
+    """Return a warning that names who copied the person's invite link, or "" if no one did."""
+    names = dict.fromkeys(get_events(person, INVITE_LINK_COPIED.name).values_list("actor_name", flat=True))
+    if not names:
+        return ""
+    return (
+        f"{' and '.join(names)} copied the invite link for this account. Confirm with {person.name} that it is theirs."
+    )
 
 
 def _lock_invitation(person_id: UUID, user: User) -> Person:

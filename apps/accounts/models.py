@@ -38,6 +38,8 @@ class User(AbstractBaseUser, PermissionsMixin):
     time_zone = models.CharField(max_length=64, blank=True)
     is_staff = models.BooleanField(default=False)
     is_active = models.BooleanField(default=True)
+    # Set up through a copied invite link, so nothing proves that the user owns the email address.
+    is_email_unverified = models.BooleanField(default=False, db_default=False)
     date_joined = models.DateTimeField(auto_now_add=True)
     last_organisation = models.ForeignKey(
         "accounts.Organisation", null=True, on_delete=models.SET_NULL, related_name="+"
@@ -125,6 +127,7 @@ class Person(OrganisationRow):
     quiet_from = models.TimeField(null=True, blank=True)
     quiet_until = models.TimeField(null=True, blank=True)
     invitation_due_at = models.DateTimeField(null=True, blank=True)  # when a worker emails it; null: not queued
+    invite_link_copied_by = models.UUIDField(null=True, blank=True)  # who copied the link that they joined with
     created_at = models.DateTimeField(auto_now_add=True)
     erased_at = models.DateTimeField(null=True, blank=True)  # when name and email were anonymised
     roles: models.ManyToManyField = models.ManyToManyField("Role", through="RoleAssignment", related_name="people")

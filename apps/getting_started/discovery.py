@@ -10,6 +10,7 @@ from apps.providers.registry import list_providers
 from apps.timeline.exceptions import InvalidInputError
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource, SupportsDiscovery
 from rollback_portal.sdk.contract import ConnectionConfig, Provider
+from rollback_portal.sdk.declarations import Field
 from rollback_portal.sdk.results import ProviderError
 
 
@@ -31,15 +32,14 @@ def list_discovery_providers(role: str) -> list[Provider]:
     return sorted(matches, key=lambda provider: provider.name)
 
 
-def get_token_field_name(provider: Provider) -> str:
-    """Return the name of the credential that authenticates: the first required one, else the first."""
-    required_names = [field.name for field in provider.credentials if field.required]
-    return (required_names or [field.name for field in provider.credentials])[0]
+def get_token_field(provider: Provider) -> Field:
+    """Return the credential that authenticates: the first required one, else the first."""
+    return next((field for field in provider.credentials if field.required), provider.credentials[0])
 
 
 def build_credentials(provider: Provider, token: str, certificate: str = "") -> dict[str, str]:
     """Map the entered token and server certificate to the provider's credential names."""
-    credentials = {get_token_field_name(provider): token.strip()}
+    credentials = {get_token_field(provider).name: token.strip()}
     if any(field.name == "certificate" for field in provider.credentials):
         credentials["certificate"] = certificate.strip()
     return {name: value for name, value in credentials.items() if value}

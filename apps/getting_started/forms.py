@@ -13,10 +13,12 @@ from apps.getting_started.discovery import (
     ResourceChoice,
     build_credentials,
     discover_resources,
+    get_token_field,
     list_discovery_providers,
 )
 from apps.providers.registry import get_provider
-from apps.providers.views.forms import SecretTextarea, call_with_form_errors
+from apps.providers.views.forms import SecretTextarea, call_with_form_errors, render_field_help
+from apps.providers.views.tiles import ProviderTile
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import Provider
 
@@ -28,9 +30,12 @@ class ConnectResourceForm(forms.Form):
 
     use_required_attribute = False  # the required fields depend on the provider
 
-    provider = forms.ChoiceField(label="Hosting provider")
+    provider = forms.ChoiceField(label="Hosting provider", error_messages={"required": "Select a provider."})
     token = forms.CharField(
-        label="Access token", max_length=4000, widget=forms.PasswordInput({"autocomplete": "new-password"})
+        label="Access token",
+        error_messages={"required": "Enter a token."},
+        max_length=4000,
+        widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
     base_url = forms.CharField(
         label="API URL", required=False, max_length=500, help_text="Leave empty to use the provider's default URL."
@@ -47,23 +52,18 @@ class ConnectResourceForm(forms.Form):
         super().__init__(data, auto_id=f"{role}_%s")
         self.role, self.resources = role, cast(Sequence[DiscoveredResource], ())
         provider_field = cast(forms.ChoiceField, self.fields["provider"])
-        provider_choices = [(candidate.slug, candidate.name) for candidate in list_discovery_providers(role)]
-        # No provider is preselected, so that a token is never sent to the wrong service.
-        provider_field.choices = (
-            provider_choices if len(provider_choices) == 1 else [("", "Select a provider"), *provider_choices]
-        )
+        providers = list_discovery_providers(role)
+        provider_field.choices = [(provider.slug, provider.name) for provider in providers]
+        self.provider_options = [
+            (ProviderTile(provider), render_field_help(get_token_field(provider))) for provider in providers
+        ]
+        if len(providers) == 1:  # otherwise none is preselected, so that a token is never sent to the wrong service
+            provider_field.initial = providers[0].slug
         if role != "hosting":
             provider_field.label = "Provider"
         if role == "chat":
             self.fields["token"].label = "Access token or Teams workflow URL"
-        selected = next(
-            (
-                candidate
-                for candidate in list_discovery_providers(role)
-                if candidate.slug == (data or {}).get("provider")
-            ),
-            None,
-        )
+        selected = next((provider for provider in providers if provider.slug == (data or {}).get("provider")), None)
         # The portal needs no token inside its own cluster.
         self.fields["token"].required = selected is None or any(
             credential.required for credential in selected.credentials

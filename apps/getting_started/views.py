@@ -28,6 +28,7 @@ from apps.deployments.targets import hosted_releases
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.forms import ApproverForm, ConnectResourceForm
 from apps.getting_started.stages import ACTIONABLE_LEVELS, OnboardingProgress
+from apps.providers.views import tiles
 from apps.providers.views.forms import call_with_form_errors
 from apps.timeline.exceptions import InvalidInputError
 
@@ -123,7 +124,10 @@ def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
     has_errors = any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person)
     environment = progress.hosted_environments.first()
+    query = tiles.get_query(request)
     context = {
+        "query": query,
+        "tiles": tiles.search_tiles(query) if query else [],
         "progress": progress,
         "production_environments": _with_hosting_findings(progress.listed_environments),
         "environment": environment,

@@ -22,12 +22,16 @@ class PlaybooksConfig(AppConfig):
         from apps.deployments.playbook_lookup import register_playbook_lookup
         from apps.playbooks import library, lifecycle, pickers, review, search, shipped
         from apps.playbooks.editor import unsaved
+        from apps.playbooks.views import contexts
         from apps.providers.connections.allowed_queries import register_query_source
         from apps.timeline.audit_log import event_recorded
 
         # Approval requests: called when a request is decided.
         register_decision_handlers(
-            review.APPROVAL_KIND, granted=lifecycle.on_publication_granted, facts=review.list_facts
+            review.APPROVAL_KIND,
+            granted=lifecycle.on_publication_granted,
+            facts=review.list_facts,
+            section=contexts.build_review_section,
         )
 
         # Audit events: called after each commit. A new environment gets the built-in playbooks.

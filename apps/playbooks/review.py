@@ -97,10 +97,18 @@ def describe_weakening(revision: Revision, playbook: Playbook) -> str:
     return find_weakening(get_definition(revision), current_definition, list_approver_roles(playbook.organisation_id))
 
 
+def find_reviewed_revision(approval_request: ApprovalRequest) -> Revision | None:
+    """Return the revision that the request is about, or None if it was edited or discarded since."""
+    revision = Revision.objects.select_related("playbook").filter(pk=approval_request.subject_id).first()
+    if revision is None or lifecycle.hash_content(get_approval_content(revision)) != approval_request.content_hash:
+        return None
+    return revision
+
+
 def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
     """Return the facts shown to approvers."""
-    revision = Revision.objects.select_related("playbook").get(pk=approval_request.subject_id)
-    weakening = describe_weakening(revision, revision.playbook)
+    revision = find_reviewed_revision(approval_request)
+    weakening = describe_weakening(revision, revision.playbook) if revision else ""
     base_facts = [lifecycle.Fact("Reason", approval_request.rule_reason)] if approval_request.rule_reason else []
     return (
         [

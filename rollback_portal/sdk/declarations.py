@@ -47,6 +47,7 @@ class Field:
     """One setting or credential of a connection, from which its form field is generated.
 
     `kind` is text, url, email, number, json, lines (multi-line text) or choice (one of `choices`).
+    For a credential, `source` says where to create or find it, and `scope` which permissions it needs.
     """
 
     name: str
@@ -56,6 +57,8 @@ class Field:
     placeholder: str = ""
     kind: str = "text"
     choices: tuple[str, ...] = ()
+    source: str = ""
+    scope: str = ""
 
 
 @dataclass(frozen=True)

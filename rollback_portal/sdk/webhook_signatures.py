@@ -27,6 +27,7 @@ WEBHOOK_SECRET = Field(
     "Webhook secret",
     required=False,
     help="Signing secret of the provider's webhook for this connection.",
+    source="The webhook's settings at the provider. If it does not issue a secret, enter the same random value there.",
 )
 
 

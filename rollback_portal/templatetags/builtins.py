@@ -134,7 +134,14 @@ def field(field: BoundField) -> dict[str, Any]:
         else None
     )
     widget = field.as_widget(attrs=_build_aria_attributes(field, described_by)) if choices is None else ""
-    return {"field": field, "widget": widget, "choices": choices, "kind": kind, "is_checkbox": is_checkbox}
+    return {
+        "field": field,
+        "widget": widget,
+        "choices": choices,
+        "kind": kind,
+        "is_checkbox": is_checkbox,
+        "requirement_label": getattr(field.field, "requirement_label", "optional"),
+    }
 
 
 def _build_aria_attributes(field: BoundField, described_by: list[str]) -> dict[str, Any]:

@@ -203,7 +203,7 @@ MARKS: dict[str, dict[str, Mark]] = {
     },
     "revision": {
         "draft": Mark("waiting", "quiet", "Draft"),
-        "in_review": Mark("person", "person", "Waiting for review"),
+        "in_review": Mark("person", "person", "In review"),
         "published": Mark("done", "proven", "Published"),
         "superseded": Mark("none", "quiet", "Superseded"),
         "retired": Mark("none", "quiet", "Retired"),

@@ -1,4 +1,5 @@
 // <copy-button text="3f9a…" label="Copy plan hash">: copies `text` to the clipboard. Renders nothing without JavaScript.
+// With `show-label`, it is a primary button that displays its label.
 customElements.define("copy-button", class extends HTMLElement {
   connectedCallback() {
     if (this.firstElementChild) return;
@@ -8,7 +9,12 @@ customElements.define("copy-button", class extends HTMLElement {
     button.className = "button small text";
     button.innerHTML = `<svg class="icon" width="16" height="16" aria-hidden="true"><use href="${spriteUrl}#copy"/></svg><span role="status"></span>`;
     button.setAttribute("aria-label", this.getAttribute("label") || "Copy");
+    if (this.hasAttribute("show-label")) {
+      button.className = "button primary";
+      button.querySelector("span").textContent = this.getAttribute("label");
+    }
     button.addEventListener("click", async () => {
+      if (!navigator.clipboard) return void (button.querySelector("span").textContent = "Copying requires HTTPS");
       await navigator.clipboard.writeText(this.getAttribute("text"));
       button.querySelector("span").textContent = "Copied";
     });

@@ -87,7 +87,7 @@ def test_token_scope_defaults_to_read(ada: Person) -> None:
 
 def test_prints_reset_link_when_no_password_is_given(team: Organisation) -> None:
     stdout, _ = run_command("person", "create", "kim@harbour.example", "--organisation", "harbour")
-    assert "/accounts/password/reset/key/" in stdout
+    assert "/accounts/welcome/" in stdout
 
 
 INVALID_COMMANDS = [

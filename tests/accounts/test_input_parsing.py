@@ -43,6 +43,14 @@ def test_parses_unambiguous_date_formats(raw_text: str) -> None:
     assert parse_date(raw_text) == date(2026, 12, 24)
 
 
+@pytest.mark.parametrize("date_order", ["", DAY_FIRST, MONTH_FIRST])
+@pytest.mark.parametrize("raw_text", ["00/04/2026", "04/00/2026", "0-4-26", "03/04/0000", "00/00/2026", "31/02/2026"])
+def test_nonexistent_date_is_rejected(raw_text: str, date_order: str) -> None:
+    for parse in (parse_date, parse_timestamp):
+        with pytest.raises(ParseError, match="is not a valid date"):
+            parse(raw_text, date_order)
+
+
 def test_ambiguous_date_is_rejected_unless_order_is_known() -> None:
     with pytest.raises(ParseError, match=r"3 April or 4 March\. Enter 2026-04-03 or 2026-03-04"):
         parse_date("03/04/2026")

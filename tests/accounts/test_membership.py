@@ -119,7 +119,7 @@ def test_user_without_membership_sees_only_invitations(kim: Person, invited: Per
 
 
 def test_new_account_invited_twice_must_accept_both(team: Organisation, ada: Person, mallory: Person) -> None:
-    """Setting a password does not accept an invitation when several are pending."""
+    """An invite link accepts only the invitation that it was sent for."""
     for admin in (ada, PersonFactory(organisation=mallory.organisation, roles=["admin"])):
         lifecycle.add_person(admin.organisation, email="new@example.com", by=admin)
     memberships = Person.objects.filter(email="new@example.com")
@@ -127,10 +127,8 @@ def test_new_account_invited_twice_must_accept_both(team: Organisation, ada: Per
     assert user
     path = re.search(r"(/accounts/\S+)", build_password_link(memberships[0]))
     assert path
-    browser = Client()
-    form = browser.get(path[1], follow=True).redirect_chain[-1][0]
-    browser.post(form, {"password1": PASSWORD, "password2": PASSWORD})
-    assert memberships.filter(membership=Membership.INVITED).count() == 2
+    Client().post(path[1], {"password": PASSWORD})
+    assert memberships.filter(membership=Membership.INVITED).count() == 1
 
 
 def test_constraint_prevents_activating_invited_person(invited: Person) -> None:

@@ -58,7 +58,8 @@ def open_nav_section(page: Page, name: str) -> None:
 def connect_production(page: Page, simulators: Any) -> None:
     """Connect Vercel: a wrong token is rejected, and a valid one discovers the project and its releases."""
     provider_info = simulators.describe()["vercel"]
-    page.get_by_role("combobox", name="Hosting provider").select_option("Vercel")
+    page.get_by_role("radio", name="Vercel").check()
+    expect(page.get_by_text("Account settings → Tokens")).to_be_visible()
     page.get_by_label("Access token").first.fill("wrong")
     page.get_by_text("Custom API URL").first.click()
     page.get_by_label("API URL").first.fill(provider_info["base_url"])
@@ -102,7 +103,7 @@ def sign_out_and_reset_password(page: Page, url: str) -> None:
     page.get_by_label("Email").fill(ADMIN)
     page.get_by_role("button", name="Send reset link").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
-    page.goto(wait_for_reset_link(url, ADMIN))
+    page.goto(wait_for_emailed_link(url, ADMIN))
     set_new_password(page, "another long pass phrase")
     expect(page.locator(".shell-bar")).to_contain_text("Northwind")
 
@@ -111,24 +112,27 @@ def set_new_password(page: Page, password: str) -> None:
     for password_input in page.locator("input[type=password]").all():
         password_input.fill(password)
     page.get_by_role("button", name="Save new password").click()
-    expect(page.locator("main")).to_contain_text("Password updated")
+    expect(page.locator("main")).to_contain_text("Your password has been changed")
 
 
 def set_invitee_password(people: DemoUsers) -> None:
     page = people.open_anonymous("/accounts/login/", viewport={"width": 360, "height": 640})
-    page.goto(wait_for_reset_link(people.url, "tor@northwind.example"))
-    set_new_password(page, PASSWORD)
+    page.goto(wait_for_emailed_link(people.url, "tor@northwind.example"))
+    expect(page.get_by_role("heading", level=1)).to_have_text("Welcome to Northwind")
+    page.get_by_label("Password").fill(PASSWORD)
+    page.get_by_role("button", name="Accept invitation").click()
+    expect(page.locator(".shell-bar")).to_be_visible()
     assert fits_viewport_width(page)
     page.goto(f"{people.url}/rollbacks/")
     expect(page.get_by_text("No rollbacks yet")).to_be_visible()
 
 
-def wait_for_reset_link(url: str, to: str) -> str:
-    """Return the latest password reset link emailed to `to`."""
+def wait_for_emailed_link(url: str, to: str) -> str:
+    """Return the latest password reset or invite link emailed to `to`."""
 
     def find_latest_link() -> str:
         texts = [str(email.body) for email in mail.outbox if email.to == [to]]
-        links = re.findall(rf"{url}/accounts/password/reset/key/\S+", texts[-1]) if texts else []
+        links = re.findall(rf"{url}/accounts/(?:password/reset/key|welcome)/\S+", texts[-1]) if texts else []
         return links[-1] if links else ""
 
     return str(eventually(find_latest_link, description=f"email to {to}"))

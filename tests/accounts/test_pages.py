@@ -56,9 +56,7 @@ def test_invited_person_sets_password_from_email_link(ada: Person) -> None:
     assert b"Invitation sent to kim@harbour.example" in response.content
     path = re.search(r"https?://[^/]+(/\S+)", mail.outbox[0].body)
     assert path
-    newcomer = Client()
-    reset_page = newcomer.get(path[1], follow=True)
-    newcomer.post(reset_page.redirect_chain[-1][0], {"password1": PASSWORD, "password2": PASSWORD})
+    Client().post(path[1], {"password": PASSWORD})
     kim = Person.objects.get(email="kim@harbour.example")
     assert may(kim, APPROVE)
     sign_in(kim)

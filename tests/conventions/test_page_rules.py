@@ -39,6 +39,7 @@ PUBLIC_VIEWS = {
     "account_reset_password_from_key",
     "account_reset_password_from_key_done",
     "accounts:set_up",
+    "accounts:welcome",  # signed invite link
     "mfa_authenticate",  # after a valid password; otherwise redirects to login
     "passkey_options",
     "passkey_sign_in",

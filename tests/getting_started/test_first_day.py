@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from django.template.loader import render_to_string
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
@@ -12,6 +13,7 @@ from apps.accounts.sign_in import first_administrator
 from apps.deployments.models import Environment
 from apps.getting_started.stages import OnboardingProgress, get_setup_hint
 from apps.providers.models import Connection
+from apps.rollbacks.planning.formatting import build_version_box
 
 PASSWORD = "a long sentence for tests"
 ANA = "ana@tidepool.example"
@@ -56,9 +58,13 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     assert get_missing_step() == "No earlier release is marked as known good."
     page = ana.get("/start/").content.decode()
     assert "v2.30.4: Fix share link previews" in page
-    assert "v2.31.0:" not in page, "The live release must not be offered as a rollback target."
+    assert f'value="{environment.live.reference}"' not in page, (
+        "The live release must not be offered as a rollback target."
+    )
     ana.post("/start/releases/", {"environment": environment.pk, "releases": ["dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"]})
     assert sorted(environment.deployments.filter(good=True).values_list("version", flat=True)) == ["v2.30.3", "v2.30.4"]
+    box = build_version_box(environment.deployments.get(version="v2.30.4"), "To")
+    assert "Fix share link previews" in render_to_string("parts/_version_box.html", {"box": box})
 
     # Step 3: invite an approver.
     assert get_missing_step() == "No one is available to approve a rollback."

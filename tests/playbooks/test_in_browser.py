@@ -71,7 +71,7 @@ def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
     page.get_by_label("On failure", exact=True).select_option("continue")
     page.get_by_role("button", name="Save draft").click()
     expect(page.get_by_text("failure handling changed from “stop the run” to “continue”")).to_be_visible()
-    page.get_by_role("link", name="YAML tab", exact=True).click()
+    page.get_by_role("button", name="Publish revision 2").click()
     page.get_by_label("Change description").fill("The cache may wait.")
     page.get_by_role("button", name="Publish revision 2").click()
     expect(page.get_by_text("Revision 2 published")).to_be_visible()

@@ -52,6 +52,28 @@ def test_every_provider_is_offered(admin: Client) -> None:
     assert [provider.name for provider in registry.list_providers() if provider.name not in html] == []
 
 
+def test_tile_has_logo_or_monogram(admin: Client) -> None:
+    tiles = {tile.provider.slug: tile for tile in admin.get("/connections/new/").context["tiles"]}
+    assert tiles["vercel"].logo_url.endswith("#vercel")
+    assert (tiles["launchdarkly"].logo_url, tiles["launchdarkly"].monogram) == ("", "LD")
+
+
+def test_getting_started_searches_all_providers(admin: Client) -> None:
+    assert [tile.provider.slug for tile in admin.get("/start/?q=launchdarkly").context["tiles"]] == ["launchdarkly"]
+
+
+def test_every_credential_declares_source_and_scope(admin: Client) -> None:
+    fields = [field for provider in registry.list_providers() for field in provider.credentials]
+    assert [field.label for field in fields if not field.source] == []
+    assert {field.name for field in fields if not field.scope} == {
+        "webhook_secret", "signing_secret", "signing_key", "signing_key_id",  # signing keys
+        "app_id", "certificate", "environment", "management_email", "tenant", "username",  # not access tokens
+    }  # fmt: skip
+    token_field, html = registry.get_provider("vercel").credentials[0], page_text(admin.get("/connections/new/vercel/"))
+    assert token_field.source in html
+    assert token_field.scope in html
+
+
 def test_providers_can_be_searched_by_capability(admin: Client) -> None:
     html = page_text(admin.get("/connections/new/?q=RESTORE+database"))
     assert "Neon" in html

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apps.getting_started.discovery import get_token_field_name
+from apps.getting_started.discovery import get_token_field
 from apps.providers import registry
 from apps.providers.adapters.teams import cards
 from apps.providers.adapters.teams.simulator.seed import INVOKE_PATH
@@ -166,7 +166,7 @@ def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, attemp
 
 def test_channel_is_discovered_from_webhook_url_alone(connect: Connect) -> None:
     url = connect("teams").credentials["webhook_url"]
-    assert get_token_field_name(TEAMS) == "webhook_url"
+    assert get_token_field(TEAMS).name == "webhook_url"
     (resource,) = TEAMS.places(replace(connect("teams"), settings={}, credentials={"webhook_url": url}))
     assert (resource.name, resource.settings) == ("channel", {})
     with pytest.raises(ProviderError, match="Copy the URL again"):

@@ -101,6 +101,7 @@ AUTHENTICATION = {
     "account_change_password": SIGNED_IN,
     "account_set_password": SIGNED_IN,
     "account_reauthenticate": SIGNED_IN,
+    "accounts:welcome": public("authorised by the signed secret in the invite link"),
     "accounts:set_up": public("authorised by the one-time secret in the link"),
     "mfa_authenticate": public("the second step of sign-in"),
     "passkey_options": public("part of passkey sign-in"),
@@ -152,6 +153,7 @@ PEOPLE = {
     "accounts:create_erasure": requires(ADMINISTER, body={"confirm": "viewer@harbour.example"}),
     "accounts:create_distinction": requires(ADMINISTER, body={"other": "{somebody}"}),
     "accounts:create_invitation": requires(ADMINISTER),
+    "accounts:create_invite_link": requires(ADMINISTER),
     "accounts:picker": INTERNAL_ONLY,
     "accounts:search": AccessRule(query=BROAD_SEARCH),
     "accounts:search_results": AccessRule(query=BROAD_SEARCH),
@@ -223,6 +225,7 @@ PEOPLE = {
     "api:create_reactivation": api_write(ADMINISTER, scopes=ADMIN),
     "api:create_erasure": api_write(ADMINISTER, scopes=ADMIN),
     "api:mark_person_distinct": api_write(ADMINISTER, scopes=ADMIN, body={"other": "{somebody}"}),
+    "api:create_invite_link": api_write(ADMINISTER, scopes=ADMIN),
     "api:create_invitation": api_write(ADMINISTER, scopes=ADMIN),
     "api:set_contact": AccessRule(
         permissions=frozenset({ADMINISTER}), personas=frozenset({"viewer"}), scopes=ADMIN, body={"phone": "1"}

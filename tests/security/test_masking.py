@@ -16,6 +16,7 @@ from rollback_portal import errors
 SECRET = "never-shown" * 4
 SECRET_URL_ARGS = {
     "accounts:set_up": [SECRET],
+    "accounts:welcome": [SECRET],
     "account_reset_password_from_key": ["1", SECRET],
     "communications:link": [SECRET],
     "communications:link_now": [SECRET],

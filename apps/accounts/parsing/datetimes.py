@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from datetime import MINYEAR, UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -134,7 +134,11 @@ def _match_date(line: str, date_order: str) -> tuple[int, int, int, int]:
     if match := NUMERIC_DATE_RE.match(line):
         first_number, second_number, year = int(match[1]), int(match[3]), _parse_year(match[4])
         is_dotted = match[2] == "."  # dotted dates are always day-first
-        is_ambiguous = not is_dotted and first_number <= 12 and second_number <= 12 and first_number != second_number
+        is_ambiguous = (
+            not is_dotted
+            and first_number != second_number
+            and _is_valid_in_both_orders(first_number, second_number, year)
+        )
         if is_ambiguous and not date_order:
             raise _ambiguous_date_error(match[0], first_number, second_number, year)
         month_first = (is_ambiguous and date_order == MONTH_FIRST) or (second_number > 12 and not is_dotted)
@@ -145,6 +149,10 @@ def _match_date(line: str, date_order: str) -> tuple[int, int, int, int]:
     if match := MONTH_DAY_RE.match(line):
         return int(match[3]), _parse_month(match[1]), int(match[2]), match.end()
     return 0, 0, 0, 0
+
+
+def _is_valid_in_both_orders(first_number: int, second_number: int, year: int) -> bool:
+    return year >= MINYEAR and 1 <= first_number <= 12 and 1 <= second_number <= 12
 
 
 def _parse_year(digits: str) -> int:

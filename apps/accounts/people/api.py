@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from typing import Any
 
+from django.http import HttpResponse, JsonResponse
 from ninja import Query, Router, Schema, Status
 from pydantic import Field
 
@@ -12,7 +14,7 @@ from apps.accounts import lifecycle, rest_api
 from apps.accounts.bulk_import import api as import_api
 from apps.accounts.dual_control import pending_changes_as_json
 from apps.accounts.models import Person
-from apps.accounts.people import duplicate_accounts, erasure, invitations
+from apps.accounts.people import duplicate_accounts, erasure, invitations, invite_links
 from apps.accounts.people.people_import import PEOPLE_IMPORTER
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -158,6 +160,29 @@ def create_invitation(request: Request, id: str) -> Status:
     may(rest_api.require_person(request), ADMINISTER, person).raise_if_denied()
     invitations.send_on_commit(person)
     return Status(201, person_as_json(person, request.actor))
+
+
+class InviteLinkResponse(Schema):
+    """An invite link, or the approval that it is waiting for."""
+
+    url: str | None = Field(description="Null while approval is pending, and in an idempotent replay.")
+    waits_for: list[dict[str, str]]
+
+
+@router.post("/people/{id}/invite-link", response={201: InviteLinkResponse}, summary="Create an invite link")
+@rest_api.idempotent
+def create_invite_link(request: Request, id: str) -> HttpResponse:
+    """The link lets its holder set up the invited user's account, and is recorded in the audit log.
+
+    If the user's roles need a second approval, so does the link: repeat the request once it is approved.
+    """
+    rest_api.require_scope(request, rest_api.ADMIN)
+    person = rest_api.get_or_404(Person, request, pk=id)
+    result = invite_links.copy_link(person, by=rest_api.require_person(request))
+    payload = {"url": result if isinstance(result, str) else None, "waits_for": pending_changes_as_json(person)}
+    response = JsonResponse(payload, status=201)
+    response.kept = json.dumps({**payload, "url": None})  # type: ignore[attr-defined]  # replays omit the secret
+    return response
 
 
 def _apply_lifecycle_action(request: Request, id: str, action: Callable[..., Person]) -> Status:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any, cast
 
 from django import forms
+from django.contrib.auth.password_validation import validate_password
 
-from apps.accounts.models import Organisation, Role
+from apps.accounts.models import Organisation, Role, User
 from apps.accounts.time_zones import SELECTABLE_ZONES
 
 
@@ -35,3 +36,23 @@ class DetailsForm(forms.Form):
         required=False,
         choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in SELECTABLE_ZONES)],
     )
+
+
+class WelcomeForm(forms.Form):
+    """The password that an invited user chooses."""
+
+    password = forms.CharField(
+        label="Password",
+        strip=False,
+        help_text="At least 10 characters. A passphrase is recommended.",
+        widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
+    )
+
+    def __init__(self, user: User, data: Any = None) -> None:
+        super().__init__(data)
+        self.user = user
+
+    def clean_password(self) -> str:
+        password: str = self.cleaned_data["password"]
+        validate_password(password, self.user)
+        return password

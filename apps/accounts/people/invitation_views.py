@@ -5,21 +5,51 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse
+from django.contrib.auth.decorators import login_not_required
+from django.contrib.auth.views import redirect_to_login
+from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.cache import never_cache
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts import membership
 from apps.accounts.models import Person
+from apps.accounts.people import invite_links
+from apps.accounts.people.forms import WelcomeForm
 from apps.accounts.requests import Request, get_user
+from apps.accounts.sign_in.views import sign_in_with_password
+from apps.timeline.exceptions import ForbiddenError, NotFoundError
+
+
+@login_not_required
+@never_cache
+@sensitive_post_parameters("password")
+@require_http_methods(["GET", "POST"])
+def welcome(request: HttpRequest, secret: str) -> HttpResponse:
+    """Show the invitation behind an invite link. A POST sets the password, accepts it and signs the user in."""
+    try:
+        link = invite_links.get_valid_link(secret)
+    except NotFoundError as error:
+        return render(request, "accounts/welcome.html", {"error": error}, status=404)
+    if link.user.is_email_unverified and not request.user.is_authenticated:
+        return redirect_to_login(request.path)  # an existing account must pass its own sign-in, including 2FA
+    if link.user.is_email_unverified and request.user != link.user:
+        raise ForbiddenError(f"Sign out, then sign in as {link.user.email} to accept this invitation.")
+    form = WelcomeForm(link.user, request.POST if request.method == "POST" else None)
+    if form.is_valid():
+        invite_links.redeem(secret, password=form.cleaned_data["password"])
+        return sign_in_with_password(request, link.user.email, form.cleaned_data["password"], "/")
+    context = {**invite_links.describe_invitation(link.person), "link": link, "form": form}
+    return render(request, "accounts/welcome.html", context, status=400 if form.is_bound else 200)
 
 
 @never_cache
 @require_GET
 def list_invitations(request: Request) -> HttpResponse:
     """List the user's pending invitations."""
-    return render(request, "accounts/invitations.html", {"invitations": request.invitations})
+    invitations = [(person, invite_links.describe_invitation(person)) for person in request.invitations]
+    return render(request, "accounts/invitations.html", {"invitations": invitations})
 
 
 @require_POST

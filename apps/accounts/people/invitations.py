@@ -19,6 +19,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.people import invite_links
 
 log = logging.getLogger("apps.accounts")
 BATCH_SIZE = 20
@@ -28,6 +29,8 @@ RETRY_DELAY = timedelta(minutes=10)
 def build_password_link(person: Person) -> str:
     """Return a single-use URL for setting a password, valid for PASSWORD_RESET_TIMEOUT seconds."""
     user = person.user
+    if user and (person.is_invited or not invite_links.has_account(user)):
+        return invite_links.build_url(person)
     key = default_token_generator.make_token(user)
     path = reverse("account_reset_password_from_key", kwargs={"uidb36": user_pk_to_url_str(user), "key": key})
     return settings.BASE_URL + path
@@ -37,14 +40,16 @@ def send_invitation(person: Person) -> bool:
     """Email the link if the person still has to set a password or accept. Return False if sending failed."""
     if person.user is None or (person.has_password and not person.is_invited):
         return True
-    has_account = person.has_password or person.user.last_login is not None
-    link = settings.BASE_URL + reverse("accounts:invitations") if has_account else build_password_link(person)
-    context = {"person": person, "organisation": person.organisation, "link": link, "has_account": has_account}
-    body = render_to_string("account/email/invitation.txt", context)
+    context = {
+        **invite_links.describe_invitation(person),
+        "person": person,
+        "link": invite_links.build_url(person),
+        "has_account": invite_links.has_account(person.user),
+    }
+    opening = f"{context['inviter']} invited you" if context["inviter"] else "You have been invited"
+    subject = " ".join(f"{opening} to join {person.organisation.name} on Rollback Portal".split())
     try:
-        send_mail(
-            f"You have been invited to join {person.organisation.name} on Rollback Portal", body, None, [person.email]
-        )
+        send_mail(subject, render_to_string("account/email/invitation.txt", context), None, [person.email])
     except (SMTPException, OSError):
         log.exception("Failed to send the invitation email to user %s.", person.pk)
         return False
@@ -60,7 +65,9 @@ def send_and_report(request: HttpRequest, person: Person) -> None:
         messages.info(request, f"{subject} sent to {person.email}. {describe_file_backend()}")
     else:
         messages.error(
-            request, f"Could not send the email to {person.email}. The user has been added. Try resending the link."
+            request,
+            f"Could not send the email to {person.email}. The user has been added. "
+            "Resend the invitation or copy the invite link.",
         )
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.accounts import sessions
+from apps.accounts import membership, sessions
 from apps.accounts.access_review import confirmation
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Person, Role, Token
@@ -102,6 +102,7 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
         ),
         "is_active_or_invited": person.active or person.is_invited,
         "has_accepted": has_accepted,  # the account is private until they accept
+        "copied_link_warning": membership.describe_copied_link(person) if person.invite_link_copied_by else "",
         "has_password": person.has_password,
         "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
         "may_see_phone": may(viewer, SEE_INTERNAL),

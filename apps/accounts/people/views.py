@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
+from django.utils import timezone
+from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle, rest_api
+from apps.accounts.dual_control import PendingChange
 from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import Person, Role
-from apps.accounts.people import duplicate_accounts, erasure, invitations, pages
+from apps.accounts.people import duplicate_accounts, erasure, invitations, invite_links, pages
 from apps.accounts.people.forms import PersonForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -136,6 +141,26 @@ def resend_invitation(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person.objects.select_related("user", "organisation"), request, pk=person_id)
     invitations.send_and_report(request, person)
     return redirect("accounts:person", person.pk)
+
+
+@never_cache
+@require_POST
+def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
+    """Show an invited person's link, or request the second approval that it needs."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
+    require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]), save_form=False)
+    result = invite_links.copy_link(person, by=request.person)
+    if isinstance(result, PendingChange):
+        messages.info(request, f"{result.message} Select “Copy invite link” again once it is approved.")
+        return redirect("accounts:person", person.pk)
+    context = {
+        "member": person,
+        "url": result,
+        "has_account": person.user is not None and invite_links.has_account(person.user),
+        "expires_at": timezone.now() + timedelta(seconds=settings.PASSWORD_RESET_TIMEOUT),
+    }
+    return render(request, "accounts/invite_link.html", context)
 
 
 def _get_person_form_initial(pending_form: Any) -> dict[str, Any]:

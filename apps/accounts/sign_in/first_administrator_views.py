@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from allauth.account.forms import LoginForm
 from django import forms
-from django.contrib.auth import logout
 from django.contrib.auth.decorators import login_not_required
 from django.contrib.auth.password_validation import validate_password
 from django.http import HttpRequest, HttpResponse
@@ -19,6 +17,7 @@ from django.views.decorators.http import require_http_methods
 from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import User
 from apps.accounts.sign_in import first_administrator
+from apps.accounts.sign_in.views import sign_in_with_password
 from apps.accounts.time_zones import SELECTABLE_ZONES
 
 
@@ -33,16 +32,8 @@ def set_up(request: HttpRequest, secret: str) -> HttpResponse:
     if form.is_valid():
         with capture_form_errors(form):
             first_administrator.set_up(secret, **form.cleaned_data)
-            return _sign_in(request, form.cleaned_data["email"], form.cleaned_data["password"])
+            return sign_in_with_password(request, form.cleaned_data["email"], form.cleaned_data["password"], "/start/")
     return render(request, "accounts/setup.html", {"form": form}, status=400 if form.is_bound else 200)
-
-
-def _sign_in(request: HttpRequest, email: str, password: str) -> HttpResponse:
-    """Sign in through the normal login form, so that it counts as recent authentication."""
-    logout(request)
-    form = LoginForm({"login": email, "password": password}, request=request)
-    form.full_clean()
-    return form.login(request, redirect_url="/start/")
 
 
 class SetUpForm(forms.Form):

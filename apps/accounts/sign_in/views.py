@@ -12,6 +12,7 @@ from allauth.mfa.base.forms import ReauthenticateForm as CodeForm
 from allauth.mfa.webauthn.forms import ReauthenticateWebAuthnForm as PasskeyForm
 from allauth.mfa.webauthn.internal import auth as passkeys
 from django.conf import settings
+from django.contrib.auth import logout
 from django.contrib.auth.decorators import login_not_required
 from django.forms import Form
 from django.http import HttpRequest, HttpResponse, JsonResponse
@@ -123,3 +124,12 @@ def _strip_hints(form: Form) -> Form:
         field.widget.attrs.pop("placeholder", None)
         field.help_text = ""
     return form
+
+
+def sign_in_with_password(request: HttpRequest, email: str, password: str, next_url: str) -> HttpResponse:
+    """Sign in through the normal login form, so that it counts as recent authentication."""
+    logout(request)
+    form = LoginForm({"login": email, "password": password}, request=request)
+    if not form.is_valid():  # rate limited
+        return redirect("account_login")
+    return form.login(request, redirect_url=next_url)

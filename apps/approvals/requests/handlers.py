@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.timeline.audit_log import System
 from apps.timeline.clock import database_now
+
+# (request, viewer) → a template context that names its template in "template", or None
+SectionBuilder = Callable[[ApprovalRequest, Person], dict[str, Any] | None]
 
 
 @dataclass(frozen=True)
@@ -24,7 +28,7 @@ class DecisionHandlers:
     """The callbacks for one request kind. Decision callbacks run inside the deciding transaction.
 
     `consumes_votes` is False if the action itself has Postgres count and consume the votes. `allows_break_glass` is
-    True if the requester may start it under break-glass.
+    True if the requester may start it under break-glass. `section` adds content to the request's page.
     """
 
     granted: Callable[[ApprovalRequest, Person | System], None]
@@ -33,6 +37,7 @@ class DecisionHandlers:
     facts: Callable[[ApprovalRequest], Sequence[Fact]] | None = None
     consumes_votes: bool = True
     allows_break_glass: bool = False
+    section: SectionBuilder | None = None
 
 
 DECISION_HANDLERS: dict[str, DecisionHandlers] = {}
@@ -47,18 +52,27 @@ def register_decision_handlers(
     facts: Callable[[ApprovalRequest], Sequence[Fact]] | None = None,
     consumes_votes: bool = True,
     allows_break_glass: bool = False,
+    section: SectionBuilder | None = None,
 ) -> None:
     """Register the callbacks for granted, rejected and expired requests of `kind`, and the source of their facts.
 
     Call from an app's `ready()`.
     """
-    DECISION_HANDLERS[kind] = DecisionHandlers(granted, rejected, expired, facts, consumes_votes, allows_break_glass)
+    DECISION_HANDLERS[kind] = DecisionHandlers(
+        granted, rejected, expired, facts, consumes_votes, allows_break_glass, section
+    )
 
 
 def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     """Return the facts that the requesting app provides for approvers."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     return handlers.facts(approval_request) if handlers and handlers.facts else []
+
+
+def build_section(approval_request: ApprovalRequest, viewer: Person) -> dict[str, Any] | None:
+    """Return the content that the requesting app shows beside the decision form, if any."""
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
+    return handlers.section(approval_request, viewer) if handlers and handlers.section else None
 
 
 def close(approval_request: ApprovalRequest, state: str) -> None:

@@ -21,6 +21,7 @@ from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle, reminders
+from apps.approvals.requests.handlers import build_section
 from apps.approvals.requests.queries import list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.timeline.clock import database_now
@@ -72,6 +73,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
     context = {
         "approval_request": approval_request,
         "approval_card": build_card(approval_request, request.person),
+        "section": build_section(approval_request, request.person),
         "facts": lifecycle.get_facts(approval_request),
         "permission": permission,
         "own_vote": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),

@@ -124,7 +124,18 @@ def format_involvement(approval_request: ApprovalRequest) -> str:
     if duplicates := entries[len(approval_request.involved) :]:
         names_text = " ".join(f"{entry['name']} ({entry['person']}) {entry['by']}." for entry in duplicates)
         text += f" {names_text}" + (" An additional approval is required." if approval_request.state == "open" else "")
-    return text.strip()
+    return " ".join([text.strip(), *_describe_copied_links(approval_request)]).strip()
+
+
+def _describe_copied_links(approval_request: ApprovalRequest) -> list[str]:
+    """Name the participants whose account was set up with an invite link that another participant had."""
+    approvers = [vote.person for vote in approval_request.votes.all() if vote.decision == "approve"]
+    participants = {person.pk: person for person in (approval_request.requester, *approvers)}
+    return [
+        f"{person.name} joined with an invite link that {participants[person.invite_link_copied_by].name} copied."
+        for person in participants.values()
+        if person.invite_link_copied_by in participants
+    ]
 
 
 def record_suspected_duplicates(approval_request: ApprovalRequest, vote: Vote) -> None:

@@ -14,6 +14,12 @@ from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.publication import MAX_REASON_LENGTH, Justifications, StoredJustification
 
 
+class ChangeDescriptionField(forms.CharField):
+    """A field that saving a draft ignores and publishing requires."""
+
+    requirement_label = "required to publish"
+
+
 class DraftForm(forms.Form):
     """The whole playbook as YAML, with the optimistic locking fields `number` and `edits`.
 
@@ -27,12 +33,12 @@ class DraftForm(forms.Form):
             attrs={"class": "code", "rows": 36, "spellcheck": "false", "autocapitalize": "off", "wrap": "off"}
         ),
     )
-    comment = forms.CharField(
+    comment = ChangeDescriptionField(
         label="Change description",
         required=False,
         max_length=MAX_COMMENT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Required to publish.",
+        help_text="Describe what changed and why.",
     )
     number = forms.IntegerField(required=False, min_value=1, max_value=10**6, widget=forms.HiddenInput)
     edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)

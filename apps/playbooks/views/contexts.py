@@ -5,11 +5,15 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
+from django.forms import BaseForm
 from django.urls import reverse
 
 from apps.accounts.models import Person, Role
 from apps.accounts.rest_api import ListPage
+from apps.approvals.models import ApprovalRequest
 from apps.playbooks import library, permissions, upkeep
+from apps.playbooks.definition.placeholders import PLACEHOLDER_DESCRIPTIONS
+from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.forms import DraftForm, PublicationForm
 from apps.playbooks.editor.new_steps import list_step_choices
@@ -19,7 +23,7 @@ from apps.playbooks.editor.step_actions import compute_steps_digest
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.review import find_rejecting_vote, get_open_requests, needs_review
+from apps.playbooks.review import find_rejecting_vote, find_reviewed_revision, get_open_requests, needs_review
 from apps.playbooks.views import presenters
 from apps.timeline.exceptions import ApplicationError
 
@@ -66,16 +70,10 @@ def build_revision_context(
     playbook: Playbook, revision: Revision, person: Person, form: PublicationForm, error: ApplicationError | None = None
 ) -> dict[str, Any]:
     """Return the context of a revision's page: its content, its diff and the publication form."""
-    previous = playbook.revisions.filter(number__lt=revision.number, state="published").first()
-    diff = None
-    if previous is not None:
-        definitions = library.get_definition(previous), library.get_definition(revision)
-        diff = diff_playbooks(*definitions, old_text=previous.content, new_text=revision.content)
     return {
         "playbook": playbook,
         "revision": revision,
-        "previous_revision": previous,
-        "diff": _build_diff_context(diff),
+        **_build_changes_context(revision),
         "form": form,
         "publish_error": error,
         "justifications": [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons],
@@ -87,6 +85,23 @@ def build_revision_context(
         "rejecting_vote": find_rejecting_vote(revision) if revision.state == "draft" else None,
         **_build_definition_context(playbook, revision),
     }
+
+
+def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> dict[str, Any] | None:
+    """Return the diff for a review request's page, or None if the draft was edited or discarded since."""
+    revision = find_reviewed_revision(approval_request)
+    if revision is None or not permissions.may_read(viewer):
+        return None
+    return {"template": "playbooks/_review_section.html", "revision": revision, **_build_changes_context(revision)}
+
+
+def _build_changes_context(revision: Revision) -> dict[str, Any]:
+    previous = revision.playbook.revisions.filter(number__lt=revision.number, state="published").first()
+    diff = None
+    if previous is not None:
+        definitions = library.get_definition(previous), library.get_definition(revision)
+        diff = diff_playbooks(*definitions, old_text=previous.content, new_text=revision.content)
+    return {"previous_revision": previous, "diff": _build_diff_context(diff)}
 
 
 def build_editor_context(
@@ -106,7 +121,7 @@ def build_editor_context(
         "autosave_url": preview_url,
         "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
         "action": reverse("playbooks:draft", args=[playbook.slug]) if playbook else reverse("playbooks:create"),
-        **build_preview_context(playbook, content, person),
+        **build_preview_context(playbook, content, person, form, error),
     }
 
 
@@ -129,7 +144,7 @@ def build_step_context(
         "position": position,
         "steps_digest": compute_steps_digest(content),
         "step_choices": list_step_choices(playbook.organisation_id),
-        **_build_editor_layout_context(playbook, unsaved_content or content, "steps", person, error, autosave),
+        **_build_editor_layout_context(playbook, unsaved_content or content, "steps", person, error, autosave, form),
     }
 
 
@@ -147,7 +162,9 @@ def build_section_context(
     return {
         "section": section,
         "form": form,
-        **_build_editor_layout_context(playbook, unsaved_content or content, section.slug, person, error, autosave),
+        **_build_editor_layout_context(
+            playbook, unsaved_content or content, section.slug, person, error, autosave, form
+        ),
     }
 
 
@@ -159,7 +176,13 @@ def build_editor_header_context(playbook: Playbook, active_tab: str, person: Per
 
 
 def _build_editor_layout_context(
-    playbook: Playbook, content: str, active_tab: str, person: Person, error: ApplicationError | None, autosave: Any
+    playbook: Playbook,
+    content: str,
+    active_tab: str,
+    person: Person,
+    error: ApplicationError | None,
+    autosave: Any,
+    form: BaseForm | None = None,
 ) -> dict[str, Any]:
     """Return the context that all editor pages share."""
     return {
@@ -169,13 +192,24 @@ def _build_editor_layout_context(
         "conflicting_changes": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
         "autosave": autosave,
         "draft": library.find_latest_draft(playbook),
-        "save_only": True,
-        **build_preview_context(playbook, content, person),
+        "is_form_tab": True,
+        **build_preview_context(playbook, content, person, form, error),
     }
 
 
-def build_preview_context(playbook: Playbook | None, content: str, person: Person) -> dict[str, Any]:
-    """Return the context of the live preview: findings, steps and the diff to the published revision."""
+def build_preview_context(
+    playbook: Playbook | None,
+    content: str,
+    person: Person,
+    form: BaseForm | None = None,
+    error: ApplicationError | None = None,
+) -> dict[str, Any]:
+    """Return the context of the live preview: findings, steps and the diff to the published revision.
+
+    The errors of `form` and the save `error` are listed too, because rejected input is not part of `content`.
+    """
+    draft = library.find_latest_draft(playbook) if playbook else None
+    review_request = get_open_requests(draft).select_related("requester").first() if draft else None
     catalogue = library.build_catalogue(person.organisation_id)
     preview = drafts.build_preview(content, playbook.published if playbook else None, catalogue)
     findings = [_add_line_link(finding, playbook) for finding in presenters.build_finding_rows(preview)]
@@ -183,16 +217,37 @@ def build_preview_context(playbook: Playbook | None, content: str, person: Perso
         "playbook": playbook,
         "preview": preview,
         "findings": findings,
+        "input_errors": _list_input_errors(form, None if preview.blocker_count else error),
+        "placeholders": _list_placeholders(preview.definition),
+        "review_request": review_request,
+        "is_in_review": bool(draft and review_request and draft.content == content.replace("\r\n", "\n")),
         "steps": _add_step_states(
             presenters.build_step_rows(preview.definition, get_role_names(person.organisation_id)), findings
         )
         if preview.definition
         else [],
         "diff": _build_diff_context(preview.difference),
-        "next_number": _get_next_revision_number(playbook),
+        "next_number": draft.number if draft else _get_next_revision_number(playbook),
         "may_publish": permissions.may_publish(person) if playbook else None,
         "needs_review": bool(playbook and preview.definition and needs_review(content, playbook, by=person)),
     }
+
+
+def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) -> list[dict[str, Any]]:
+    """Return the form's errors and the save error in the format of `parts/_finding`."""
+    errors = [(field.label, message) for field in form for message in field.errors] if form else []
+    errors += [("", message) for message in form.non_field_errors()] if form else []
+    errors += [("", error.message)] if error else []
+    return [{"state": "stop", "fact": message, "text": label} for label, message in errors]
+
+
+def _list_placeholders(definition: Definition | None) -> dict[str, str]:
+    """Return a description for each placeholder as it is written, including the playbook's inputs."""
+    inputs = {
+        f"inputs.{field.name}": "Entered when the rollback is proposed"
+        for field in (definition.inputs if definition else ())
+    }
+    return {f"{{{name}}}": description for name, description in {**PLACEHOLDER_DESCRIPTIONS, **inputs}.items()}
 
 
 def _add_line_link(finding: dict[str, Any], playbook: Playbook | None) -> dict[str, Any]:
@@ -237,8 +292,5 @@ def _build_diff_context(diff: Any) -> dict[str, Any] | None:
 def _get_next_revision_number(playbook: Playbook | None) -> int:
     if playbook is None:
         return 1
-    draft = library.find_latest_draft(playbook)
-    if draft is not None:
-        return draft.number
     latest = playbook.revisions.order_by("-number").first()
     return latest.number + 1 if latest else 1

@@ -156,8 +156,14 @@ def _redirect_to_justification(request: Request, revision: Revision, comment: st
     messages.info(
         request, f"Revision {revision.number} is {SAVED_AS_DRAFT}. To publish, enter a justification for its warnings."
     )
+    return redirect_to_publication(revision, comment)
+
+
+def redirect_to_publication(revision: Revision, comment: str = "") -> HttpResponse:
+    """Redirect to the publication form on the revision's page."""
     revision_url = reverse("playbooks:revision", args=[revision.playbook.slug, revision.number])
-    return redirect(f"{revision_url}?{urlencode({'comment': comment})}#publish")
+    query_string = f"?{urlencode({'comment': comment})}" if comment else ""
+    return redirect(f"{revision_url}{query_string}#publish")
 
 
 def _render_save_error(

@@ -17,6 +17,7 @@ from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.views import contexts
+from apps.playbooks.views.playbooks import redirect_to_publication
 from apps.playbooks.yaml_text.problems import Problem
 from apps.timeline.exceptions import ApplicationError, NotFoundError
 
@@ -50,7 +51,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     if form.is_row_change or not form.is_valid():
         return _render_section(request, playbook, section, form, status=200 if form.is_row_change else 422)
     try:
-        drafts.save_section(
+        draft = drafts.save_section(
             playbook,
             section,
             by=request.person,
@@ -60,6 +61,8 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     except ApplicationError as error:
         return _render_save_error(request, playbook, section, form, error)
     unsaved.discard(playbook, autosave_key, by=request.person)
+    if action == "publish":
+        return redirect_to_publication(draft)
     messages.success(request, f"“{section.title}” saved to the draft.")
     return redirect("playbooks:part", slug, part)
 
@@ -81,9 +84,9 @@ def _render_preview(
 ) -> HttpResponse:
     """Render the live preview for the current form input."""
     context = {
-        **contexts.build_preview_context(playbook, _apply_form_input(playbook, section, form), request.person),
+        **contexts.build_preview_context(playbook, _apply_form_input(playbook, section, form), request.person, form),
         "autosave": autosave,
-        "save_only": True,
+        "is_form_tab": True,
     }
     return render(request, "playbooks/_preview.html", context)
 

@@ -19,8 +19,9 @@ from apps.playbooks.editor import drafts, sections, step_actions, unsaved
 from apps.playbooks.editor.edit_text import read_document, update_step
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.models import AutosavedForm, Playbook
+from apps.playbooks.models import AutosavedForm, Playbook, Revision
 from apps.playbooks.views import contexts
+from apps.playbooks.views.playbooks import redirect_to_publication
 from apps.timeline.exceptions import ApplicationError, NotFoundError
 
 PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
@@ -55,13 +56,13 @@ def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
             request, playbook, form, content, position, version_fields, status=200 if form.is_row_change else 422
         )
     try:
-        _save_draft(request, playbook, update_step(content, position, form.get_changes()), form)
+        draft = _save_draft(request, playbook, update_step(content, position, form.get_changes()), form)
     except ApplicationError as error:
         return _render_step(
             request, playbook, form, content, position, version_fields, error=error, status=error.status
         )
     unsaved.discard(playbook, autosave_key, by=request.person)
-    return redirect("playbooks:step", slug, position)
+    return redirect_to_publication(draft) if action == "publish" else redirect("playbooks:step", slug, position)
 
 
 @require_POST
@@ -177,9 +178,9 @@ def _render_preview(
     """Render the live preview for the current form input."""
     unsaved_content = _apply_form_input(form, content, position)
     context = {
-        **contexts.build_preview_context(playbook, unsaved_content, request.person),
+        **contexts.build_preview_context(playbook, unsaved_content, request.person, form),
         "autosave": autosave,
-        "save_only": True,
+        "is_form_tab": True,
     }
     return render(request, "playbooks/_preview.html", context)
 
@@ -210,6 +211,6 @@ def _render_step(
     return render(request, "playbooks/step.html", context, status=status)
 
 
-def _save_draft(request: Request, playbook: Playbook, content: str, form: StepForm) -> None:
+def _save_draft(request: Request, playbook: Playbook, content: str, form: StepForm) -> Revision:
     number, edits = form.cleaned_data["number"], form.cleaned_data["edits"]
-    drafts.save(playbook, by=request.person, content=content, number=number, edits=edits)
+    return drafts.save(playbook, by=request.person, content=content, number=number, edits=edits)

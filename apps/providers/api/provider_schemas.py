@@ -20,6 +20,8 @@ class FieldAnswer(Schema):
     required: bool
     kind: str
     help: str
+    source: str = Field(description="Where to create or find a credential.")
+    scope: str = Field(description="The permissions that a credential needs.")
     choices: list[str] = Field(description="Allowed values when `kind` is `choice`.")
 
 
@@ -91,6 +93,8 @@ def _field_as_json(field: declarations.Field) -> dict[str, Any]:
         "required": field.required,
         "kind": field.kind,
         "help": field.help,
+        "source": field.source,
+        "scope": field.scope,
         "choices": list(field.choices),
     }
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 
 from django.contrib import messages
@@ -20,6 +19,7 @@ from apps.providers import permissions, registry
 from apps.providers.connections import app_manifests, lifecycle, webhooks
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
+from apps.providers.views import tiles
 from apps.providers.views.forms import (
     CheckForm,
     ConnectionForm,
@@ -51,8 +51,8 @@ def list_connections(request: Request) -> HttpResponse:
 def choose_provider(request: Request) -> HttpResponse:
     """Let an administrator choose a provider to connect. `?q=` filters by keywords."""
     permissions.may_connect(request.person).raise_if_denied()
-    query = request.GET.get("q", "").strip()[:100]
-    return render(request, "providers/choose.html", {"categories": group_providers(query), "query": query})
+    query = tiles.get_query(request)
+    return render(request, "providers/choose.html", {"tiles": tiles.search_tiles(query), "query": query})
 
 
 @require_http_methods(["GET", "POST"])
@@ -175,47 +175,3 @@ def _get_provider_or_404(slug: str) -> Provider:
         return registry.get_provider(slug)
     except registry.UnknownProviderError:
         raise Http404 from None
-
-
-OTHER_CATEGORY = "Other"
-
-
-MAX_SPECIALISED_ROLES = 3  # a provider with more roles is general-purpose
-
-
-CATEGORY_TITLES = {"flags": "Feature flags", "status": "Status page", "identity": "Identity and sign-in"}
-
-
-@dataclass(frozen=True)
-class ProviderCategory:
-    """A group of providers under one heading."""
-
-    title: str
-    providers: tuple[Provider, ...]
-
-
-def group_providers(query: str = "") -> list[ProviderCategory]:
-    """Group the available providers by purpose, keeping only those that match every term in `query`."""
-    terms = query.casefold().split()
-    providers_by_title: dict[str, list[Provider]] = {}
-    for provider in registry.list_providers():
-        if all(term in _get_search_text(provider) for term in terms):
-            providers_by_title.setdefault(_get_category_title(provider), []).append(provider)
-    other_providers = providers_by_title.pop(OTHER_CATEGORY, [])
-    categories = [
-        ProviderCategory(title, tuple(sorted(providers, key=lambda member: member.name)))
-        for title, providers in providers_by_title.items()
-    ]
-    return [*categories, ProviderCategory(OTHER_CATEGORY, tuple(other_providers))] if other_providers else categories
-
-
-def _get_category_title(provider: Provider) -> str:
-    if len(provider.roles) > MAX_SPECIALISED_ROLES:
-        return OTHER_CATEGORY
-    role = provider.roles[0] if provider.roles else OTHER_CATEGORY
-    return CATEGORY_TITLES.get(role, role.capitalize())
-
-
-def _get_search_text(provider: Provider) -> str:
-    titles = [action.title for action in provider.actions] + [check.title for check in provider.checks]
-    return " ".join([provider.slug, provider.name, *provider.roles, *titles]).casefold()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from django import forms
+from django.utils.html import format_html_join
 
 from apps.accounts.form_posts import add_form_error
 from apps.accounts.models import Organisation, Person
@@ -186,12 +187,18 @@ class SecretTextarea(forms.Textarea):
         return ""
 
 
+def render_field_help(field_spec: Field) -> str:
+    """Return a field's hint as HTML: its help text, where to get the value and the scope that it needs."""
+    lines = (("", field_spec.help), ("Where to get it: ", field_spec.source), ("Scope: ", field_spec.scope))
+    return format_html_join(" ", '<span class="block"><b>{}</b>{}</span>', (line for line in lines if line[1]))
+
+
 def _build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.Field:
     attributes = {"placeholder": field_spec.placeholder, "autocomplete": "off", "spellcheck": "false"}
     field_kwargs: dict[str, Any] = {
         "label": field_spec.label,
         "required": field_spec.required,
-        "help_text": field_spec.help,
+        "help_text": render_field_help(field_spec),
     }
     if field_spec.kind == "choice":
         blank_choice = ("", "Select an option" if field_spec.required else "Not set")

@@ -25,6 +25,7 @@ def build_version_box(deployment: Deployment | None, label: str, *, is_target: b
         "label": label,
         "version": deployment.version,
         "commit": deployment.commit[:12],
+        "summary": deployment.summary,
         "who": deployment.author,
         "when": deployment.deployed_at,
         "deployment": deployment.reference,

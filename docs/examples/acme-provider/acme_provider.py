@@ -43,7 +43,7 @@ class Acme(sdk.Provider):
     roles = ("hosting",)
     default_base_url = API.default_base_url
     settings = (sdk.Field("app", "App name"),)
-    credentials = (sdk.Field("token", "API token", help="Requires the deploy scope."),)
+    credentials = (sdk.Field("token", "API token", source="Acme → Settings → Tokens.", scope="deploy"),)
     account_settings = ("app",)
     actions = (ROLLBACK, PROMOTE)
 

@@ -34,5 +34,5 @@ class Command(BaseCommand):
             )
             person = lifecycle.add_person(organisation, email=options["admin"], roles=[ADMINISTRATOR], by=SYSTEM)
         self.stdout.write(f"Created {organisation.name} ({organisation.slug}) with administrator {person.email}.")
-        if not person.has_password:
+        if person.is_invited or not person.has_password:
             self.stdout.write(f"Password setup link: {invitations.build_password_link(person)}")

@@ -93,7 +93,7 @@ class Command(BaseCommand):
         self.stdout.write(f"Added {person.email} to {organisation.name}.")
         if user_existed and password:
             self.stderr.write("The account already exists, so its password was not changed.")
-        elif not person.has_password:
+        if person.is_invited or not (person.has_password or password):
             self.stdout.write(f"Password setup link: {invitations.build_password_link(person)}")
 
 

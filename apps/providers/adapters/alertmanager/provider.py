@@ -20,6 +20,8 @@ class Alertmanager(ReadOnlyProvider):
             "Bearer token",
             required=False,
             help="Only needed to check connectivity through an authenticating proxy.",
+            source="Ask the operator of the proxy in front of Alertmanager.",
+            scope="Read access.",
         ),
         WEBHOOK_SECRET,
     )

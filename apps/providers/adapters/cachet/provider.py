@@ -45,7 +45,8 @@ class Cachet(StatusPageProvider):
         Field(
             "token",
             "API token",
-            help="Required abilities: incidents.manage, incident-updates.manage, components.manage.",
+            source="Cachet dashboard → API keys.",
+            scope="incidents.manage, incident-updates.manage and components.manage.",
         ),
     )
     actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)

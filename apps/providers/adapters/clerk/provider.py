@@ -38,7 +38,13 @@ class Clerk(ReadOnlyProvider):
         ),
     )
     credentials = (
-        Field("secret_key", "Secret key", help="Dashboard → API keys.", placeholder="sk_live_…"),
+        Field(
+            "secret_key",
+            "Secret key",
+            placeholder="sk_live_…",
+            source="Clerk dashboard → API keys → Secret keys.",
+            scope="Clerk keys have no scopes. Create a separate key for the portal, so that you can revoke it.",
+        ),
         WEBHOOK_SECRET,
     )
     hook = SvixScheme()

@@ -86,13 +86,19 @@ class CommandRunner(Provider):
         ),
     )
     credentials = (
-        Field("key", "Key", help="The key whose SHA-256 hash is in the allowlist file."),
+        Field(
+            "key",
+            "Key",
+            source="Generate a random value and add its SHA-256 hash to the allowlist file as key_sha256.",
+            scope="The commands of that group in the allowlist file.",
+        ),
         Field(
             "environment",
             "Environment variables",
             required=False,
             kind="json",
             help='Variables required by the command group, for example {"DATABASE_URL": "…"}.',
+            source="The “environment” list of the command group in the allowlist file.",
         ),
     )
     actions = (RUN,)

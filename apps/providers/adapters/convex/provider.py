@@ -150,8 +150,20 @@ class Convex(Provider):
         ),
     )
     credentials = (
-        Field("deploy_key", "Deploy key", help="The production deploy key (prod:…)."),
-        Field("pipeline_token", "GitHub token", required=False, help="Requires read and write permission for Actions."),
+        Field(
+            "deploy_key",
+            "Deploy key",
+            help="Starts with prod:.",
+            source="Convex dashboard → Settings → URL & Deploy Key.",
+            scope="The production deployment.",
+        ),
+        Field(
+            "pipeline_token",
+            "GitHub token",
+            required=False,
+            source="GitHub → Settings → Developer settings → Fine-grained tokens.",
+            scope="“Actions: read and write” for the repository that deploys to Convex.",
+        ),
     )
     actions = (REDEPLOY, EXPORT, IMPORT, PAUSE, UNPAUSE)
     checks = (QUERY_CHECK, HEALTH_CHECK)

@@ -80,8 +80,18 @@ class Datadog(Provider):
         ),
     )
     credentials = (
-        Field("api_key", "API key"),
-        Field("app_key", "Application key", help="Requires the timeseries_query and events_read scopes."),
+        Field(
+            "api_key",
+            "API key",
+            source="Datadog → Organization Settings → API Keys.",
+            scope="API keys have no scopes. The portal uses this key to post events.",
+        ),
+        Field(
+            "app_key",
+            "Application key",
+            source="Datadog → Organization Settings → Service Accounts → New Key.",
+            scope="timeseries_query and events_read.",
+        ),
         WEBHOOK_SECRET,
     )
     # Webhooks are unsigned and the body comes from a user-defined template, so a delivery is identified by its bytes.

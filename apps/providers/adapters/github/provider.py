@@ -95,8 +95,10 @@ class GitHub(Provider):
             "token",
             "Token",
             required=False,
-            help="Requires read and write permission for contents, pull requests, actions, deployments and "
-            "administration.",
+            source="GitHub → Settings → Developer settings → Fine-grained tokens.",
+            scope="For this repository: read and write for Contents, Pull requests, Actions, Deployments and "
+            "Administration; read for Metadata, Commit statuses and Checks. To track issues, also read and "
+            "write for Issues.",
         ),
         Field(
             "private_key",
@@ -105,6 +107,8 @@ class GitHub(Provider):
             help="Paste the .pem file to use instead of a token. Requires the app ID.",
             placeholder="-----BEGIN RSA PRIVATE KEY-----",
             kind="lines",
+            source="GitHub → Settings → Developer settings → GitHub Apps → your app → Private keys.",
+            scope="The same repository permissions as a token.",
         ),
         WEBHOOK_SECRET,
     )

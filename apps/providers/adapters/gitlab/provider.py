@@ -85,7 +85,9 @@ class GitLab(Provider):
         Field(
             "token",
             "Token",
-            help="A project, group or personal access token with the “api” scope and the Maintainer role.",
+            help="A project, group or personal access token.",
+            source="GitLab project → Settings → Access tokens.",
+            scope="api, with the Maintainer role.",
         ),
         WEBHOOK_SECRET,
     )

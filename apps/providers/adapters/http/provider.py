@@ -118,6 +118,8 @@ class HttpRequest(Provider):
             required=False,
             kind="json",
             help='For example {"Authorization": "Bearer …"}.',
+            source="The service that you are connecting.",
+            scope="Only the requests that your playbooks send.",
         ),
     )
     actions = (REQUEST_ACTION, SEND_ACTION, SET_ACTION)

@@ -67,7 +67,12 @@ class Jira(Provider):
         ),
     )
     credentials = (
-        Field("token", "Token", help="An API token (Cloud) or a personal access token (Data Center)."),
+        Field(
+            "token",
+            "Token",
+            source="Cloud: id.atlassian.com → Security → API tokens. Data Center: Profile → Personal Access Tokens.",
+            scope="Create, comment on, link and transition issues in the project.",
+        ),
         WEBHOOK_SECRET,
     )
     # X-Atlassian-Webhook-Identifier is unsigned and the body has no ID, so deliveries are deduplicated by content.

@@ -87,14 +87,17 @@ class Kubernetes(Provider):
             "Service account token",
             required=False,
             help="If the portal runs in this cluster, leave the token and URL blank to use the pod's service account.",
+            source="Apply the adapter's role.yaml, then run: kubectl get secret rollback-portal --output "
+            "jsonpath='{.data.token}' | base64 --decode",
+            scope="The Role in role.yaml, in the workload's namespace.",
         ),
         Field(
             "certificate",
             "Cluster CA certificate",
             required=False,
             kind="lines",
-            help="The cluster's ca.crt, or certificate-authority-data from a kubeconfig file. Leave blank for a "
-            "public CA.",
+            help="Leave blank for a public CA.",
+            source="The cluster's ca.crt, or certificate-authority-data in a kubeconfig file.",
         ),
     )
     actions = actions.ACTIONS

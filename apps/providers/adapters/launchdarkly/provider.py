@@ -97,7 +97,10 @@ class LaunchDarkly(Provider):
         Field(
             "token",
             "Access token",
-            help="A service token (api-…) with permission to update flags. SDK keys are not supported.",
+            help="A service token (api-…). SDK keys are not supported.",
+            source="LaunchDarkly → Account settings → Authorization.",
+            scope="The Writer role, or a custom role that can view the project and allows updateOn for the "
+            "environment's flags.",
         ),
         WEBHOOK_SECRET,
     )

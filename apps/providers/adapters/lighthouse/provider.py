@@ -43,8 +43,21 @@ class Lighthouse(ReadOnlyProvider):
         Field("branch", "Branch", required=False, help="The branch to check. Defaults to the project's base branch."),
     )
     credentials = (
-        Field("username", "Username", required=False, help="For Basic authentication. Defaults to “lhci”."),
-        Field("password", "Password", required=False, help="Only needed if the server uses Basic authentication."),
+        Field(
+            "username",
+            "Username",
+            required=False,
+            help="For Basic authentication. Defaults to “lhci”.",
+            source="The basicAuth.username option of the Lighthouse CI server.",
+        ),
+        Field(
+            "password",
+            "Password",
+            required=False,
+            help="Only needed if the server uses Basic authentication.",
+            source="The basicAuth.password option of the Lighthouse CI server.",
+            scope="Read access.",
+        ),
     )
     checks = (SCORE_CHECK, CHANGE_CHECK)
     roles = ("metrics",)

@@ -59,7 +59,13 @@ class Linear(Provider):
         ),
     )
     credentials = (
-        Field("token", "API key or token", help="Requires read and write permissions.", placeholder="lin_api_…"),
+        Field(
+            "token",
+            "API key or token",
+            placeholder="lin_api_…",
+            source="Linear → Settings → Account → Security & access → New API key.",
+            scope="Read and Write, restricted to the team.",
+        ),
         WEBHOOK_SECRET,
     )
     # Linear-Delivery is unsigned and webhookId identifies the webhook, so deliveries are deduplicated by content.

@@ -80,7 +80,16 @@ class Mail(Provider):
             help="Defaults to STARTTLS. Ignored for smtps:// URLs.",
         ),
     )
-    credentials = (Field("password", "Password", required=False, help="Many providers require an app password."),)
+    credentials = (
+        Field(
+            "password",
+            "Password",
+            required=False,
+            help="Many providers require an app password.",
+            source="The SMTP or app password settings of your email provider.",
+            scope="Send email from the sender address.",
+        ),
+    )
     account_settings = ("user",)
     actions = (SEND_ACTION,)
     roles = ("mail",)

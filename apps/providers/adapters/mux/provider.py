@@ -33,11 +33,29 @@ class Mux(ReadOnlyProvider):
         Field(
             "token_id",
             "Token ID",
-            help="An access token with the “Mux Video: Read” permission in the target environment.",
+            source="Mux → Settings → Access tokens, in the target environment.",
+            scope="“Mux Video: Read”.",
         ),
-        Field("token_secret", "Token secret"),
-        Field("signing_key_id", "Signing key ID", required=False, help="Only needed for signed playback."),
-        Field("signing_key", "Signing key", required=False, help="The private key from Mux, in base64 or PEM format."),
+        Field(
+            "token_secret",
+            "Token secret",
+            source="Mux shows it with the token ID when you create the token.",
+            scope="“Mux Video: Read”.",
+        ),
+        Field(
+            "signing_key_id",
+            "Signing key ID",
+            required=False,
+            help="Only needed for signed playback.",
+            source="Mux → Settings → Signing keys.",
+        ),
+        Field(
+            "signing_key",
+            "Signing key",
+            required=False,
+            help="The private key from Mux, in base64 or PEM format.",
+            source="Mux shows it with the key ID when you create the signing key.",
+        ),
         WEBHOOK_SECRET,
     )
     hook = InlineTimestampScheme("Mux-Signature")

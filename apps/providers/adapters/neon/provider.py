@@ -151,7 +151,14 @@ class Neon(Provider):
             placeholder="br-…",
         ),
     )
-    credentials = (Field("api_key", "API key", help="A project-scoped key with edit access is sufficient."),)
+    credentials = (
+        Field(
+            "api_key",
+            "API key",
+            source="Neon console → organisation settings → API keys.",
+            scope="This project only, with edit access.",
+        ),
+    )
     actions = (RESTORE, RESTORE_PRESERVED, RESTORE_SNAPSHOT, PREVIEW_RESTORE, DELETE_PREVIEW, SAFETY_COPY)
     checks: tuple[Check, ...] = verification.CHECKS
     roles = ("database",)

@@ -63,12 +63,16 @@ class PagerDuty(Provider):
             "API token",
             required=False,
             help="Required for everything except paging with a routing key, including verifying pages.",
+            source="PagerDuty → Integrations → API Access Keys.",
+            scope="Not read-only. The portal reads incidents, users, services and abilities, and writes incidents.",
         ),
         Field(
             "routing_key",
             "Routing key",
             required=False,
-            help="The key of an Events API v2 integration. Sufficient for paging.",
+            help="Sufficient for paging.",
+            source="PagerDuty → your service → Integrations.",
+            scope="An Events API v2 integration.",
         ),
         WEBHOOK_SECRET,
     )

@@ -74,7 +74,9 @@ class PostHog(Provider):
         Field(
             "api_key",
             "Personal API key",
-            help="Starts with phx_ and needs the query:read scope. See the README for the scopes that actions need.",
+            help="Starts with phx_.",
+            source="PostHog → Settings → Personal API keys.",
+            scope="“Query: read”. Add “Annotation: write” for annotations and “Feature flag: write” for flags.",
         ),
     )
     actions = (ANNOTATION, flags.FLAGS_OFF, flags.FLAGS_ON)

@@ -52,8 +52,17 @@ class Prometheus(ReadOnlyProvider):
             "Bearer token",
             required=False,
             help="Only needed if a proxy in front of Prometheus requires a token.",
+            source="Ask the operator of the proxy in front of Prometheus.",
+            scope="Read access to the query API.",
         ),
-        Field("password", "Password", required=False),
+        Field(
+            "password",
+            "Password",
+            required=False,
+            help="Only needed for Basic authentication.",
+            source="Ask the operator of Prometheus or of the proxy in front of it.",
+            scope="Read access to the query API.",
+        ),
     )
     checks = tuple(CHECKS)
     roles = ("metrics",)

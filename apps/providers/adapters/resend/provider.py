@@ -64,7 +64,13 @@ class Resend(Provider):
         Field("reply_to", "Reply-to address", required=False, placeholder="support@example.com"),
     )
     credentials = (
-        Field("api_key", "API key", help="Requires “Sending access” for the sender's domain.", placeholder="re_…"),
+        Field(
+            "api_key",
+            "API key",
+            placeholder="re_…",
+            source="Resend → API keys → Create.",
+            scope="“Sending access”, restricted to the sender's domain.",
+        ),
         WEBHOOK_SECRET,
     )
     hook = SvixScheme()

@@ -99,7 +99,12 @@ class Sentry(Provider):
         Field("environment", "Environment", required=False, placeholder="production"),
     )
     credentials = (
-        Field("token", "Token", help="An internal integration token with the org:read and project:releases scopes."),
+        Field(
+            "token",
+            "Token",
+            source="Sentry → Settings → Custom integrations → new internal integration.",
+            scope="“Organization: read” (org:read) and “Release: admin” (project:releases).",
+        ),
         WEBHOOK_SECRET,
     )
     # Deduplicate on the body's bytes: the Request-ID header is unsigned, so a replay could change it.

@@ -95,21 +95,25 @@ class Slack(SlackChatMixin, SlackDialogMixin, channels.SlackChannelMixin, Provid
         Field(
             "bot_token",
             "Bot token",
-            help="Required scopes: chat:write and channels:history (groups:history for a private channel).",
             placeholder="xoxb-…",
+            source="api.slack.com/apps → your app → OAuth & Permissions.",
+            scope="chat:write and channels:history (groups:history for a private channel).",
         ),
         Field(
             "signing_secret",
             "Signing secret",
             required=False,
             help="Used to verify button clicks, slash commands and events from Slack.",
+            source="api.slack.com/apps → your app → Basic Information.",
         ),
         Field(
             "app_token",
             "App-level token",
             required=False,
-            help="Enables Socket Mode if Slack cannot reach the portal. Required scope: connections:write.",
+            help="Enables Socket Mode if Slack cannot reach the portal.",
             placeholder="xapp-…",
+            source="api.slack.com/apps → your app → Basic Information → App-Level Tokens.",
+            scope="connections:write.",
         ),
     )
     hook = SlackHook()

@@ -138,7 +138,14 @@ class Sql(Provider):
             help="The host from “neon connection-string BRANCH@TIME”. Used to compare with earlier row counts.",
         ),
     )  # fmt: skip
-    credentials = (Field("password", "Password"),)
+    credentials = (
+        Field(
+            "password",
+            "Password",
+            source="Create a database role for the portal. Do not use a superuser or your application's role.",
+            scope="Only the privileges that your scripts need. For the data role, SELECT is sufficient.",
+        ),
+    )
     actions = (RUN_SCRIPT, RUN_VERIFIED_SCRIPT, COPY_TABLES)
     checks = (QUERY, COUNTS, *migration_tables.MIGRATION_CHECKS)
     roles = ("database", "data")

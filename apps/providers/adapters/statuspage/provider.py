@@ -53,7 +53,8 @@ class Statuspage(StatusPageProvider):
         Field(
             "api_key",
             "API key",
-            help="The key of a user who manages the page. In Statuspage, go to your avatar → API info.",
+            source="Statuspage → your avatar → API info.",
+            scope="Keys have no scopes. Create a separate user for the portal who manages the page.",
         ),
     )
     actions = (CREATE, UPDATE, RESOLVE, COMPONENT_STATUS)

@@ -32,8 +32,9 @@ class Stripe(ReadOnlyProvider):
         Field(
             "api_key",
             "Restricted key",
-            help="A restricted key (rk_…) with “Balance: Read” and, to measure failed payments, “Charges: Read”.",
             placeholder="rk_live_…",
+            source="Stripe dashboard → Developers → API keys → Create restricted key.",
+            scope="“Balance: Read” and, to measure failed payments, “Charges: Read”.",
         ),
         WEBHOOK_SECRET,
     )

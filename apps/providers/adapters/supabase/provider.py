@@ -111,7 +111,9 @@ class Supabase(Provider):
         Field(
             "access_token",
             "Access token",
-            help="A personal access token (sbp_…), ideally scoped to this project's backups.",
+            help="A personal access token (sbp_…).",
+            source="Supabase dashboard → Account → Access tokens.",
+            scope="project_admin_read, backups_read, backups_write and database_read.",
         ),
     )
     actions = (CREATE_POINT, RESTORE_TO_TIME, RESTORE_BACKUP, RESTORE_TO_POINT)

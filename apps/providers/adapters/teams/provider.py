@@ -117,20 +117,33 @@ class Teams(TeamsChatMixin, Provider):
             "webhook_url",
             "Workflow URL",
             required=False,
-            help="In the channel, select … → Workflows → “Send webhook alerts to a channel”. Replies and edits "
-            "require an app.",
+            help="Replies and edits require an app.",
             placeholder="https://….environment.api.powerplatform.com/…&sig=…",
+            source="In the Teams channel, select … → Workflows → “Send webhook alerts to a channel”.",
+            scope="The URL has no scopes. Anyone who has it can post in that channel.",
         ),
         Field(
-            "app_secret", "App secret", required=False, help="Your app's client secret. Use instead of a workflow URL."
+            "app_secret",
+            "App secret",
+            required=False,
+            help="Use instead of a workflow URL.",
+            source="Microsoft Entra → App registrations → your app → Certificates & secrets.",
+            scope="The app must be installed in the channel's team, with the team scope.",
         ),
         Field(
             "app_id",
             "App ID",
             required=False,
-            help="The application ID in Microsoft Entra. Required with an app secret.",
+            help="Required with an app secret.",
+            source="Microsoft Entra → App registrations → your app → Overview.",
         ),
-        Field("tenant", "Tenant", required=False, help="Only needed for a single-tenant app."),
+        Field(
+            "tenant",
+            "Tenant",
+            required=False,
+            help="Only needed for a single-tenant app.",
+            source="Microsoft Entra → App registrations → your app → Overview.",
+        ),
     )
     actions = (POST, REPLY, UPDATE)
     roles = ("chat",)

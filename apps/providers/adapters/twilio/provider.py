@@ -101,7 +101,15 @@ class Twilio(Provider):
             placeholder="+15005550006",
         ),
     )
-    credentials = (Field("auth_token", "Auth token", help="Also used to verify status callbacks from Twilio."),)
+    credentials = (
+        Field(
+            "auth_token",
+            "Auth token",
+            help="Also used to verify status callbacks from Twilio.",
+            source="Twilio Console → Account Info.",
+            scope="The token has no scopes. It grants full access to the account.",
+        ),
+    )
     account_settings = ("account_sid",)
     actions = (TEXT, CALL)
     hook = webhooks.TwilioHook("X-Twilio-Signature", "sha1", (), (), secret="auth_token")  # noqa: S106

@@ -88,9 +88,28 @@ class Upstash(Provider):
         Field("database_id", "Database ID", required=False, help="Used for backups. Detected from the token if empty."),
     )
     credentials = (
-        Field("rest_token", "REST token", help="Use the standard token. A read-only token cannot delete keys."),
-        Field("management_email", "Account email", required=False, kind="email", help="Required for backups."),
-        Field("management_key", "Management API key", required=False, help="Account → Management API."),
+        Field(
+            "rest_token",
+            "REST token",
+            source="Upstash console → your database → REST API.",
+            scope="The standard token. A read-only token cannot list or delete keys.",
+        ),
+        Field(
+            "management_email",
+            "Account email",
+            required=False,
+            kind="email",
+            help="Required for backups.",
+            source="The email address of your Upstash account.",
+        ),
+        Field(
+            "management_key",
+            "Management API key",
+            required=False,
+            help="Required for backups.",
+            source="Upstash console → Account → Management API.",
+            scope="Access to the database's backups.",
+        ),
     )
     actions = (DELETE_PREFIX, FLUSH, BACKUP)
     checks = (KEY_COUNT,)

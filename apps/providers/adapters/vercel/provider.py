@@ -100,7 +100,13 @@ class Vercel(Provider):
         ),
     )
     credentials = (
-        Field("token", "Access token", help="The token's role requires the “Full Production Deployment” permission."),
+        Field(
+            "token",
+            "Access token",
+            source="Vercel → Account settings → Tokens.",
+            scope="The project or its team, with the “Full Production Deployment” permission. Owners and members have"
+            " it.",
+        ),
         WEBHOOK_SECRET,
     )
     hook = WebhookScheme("x-vercel-signature", "sha1", identity=("id",), event=("type",))

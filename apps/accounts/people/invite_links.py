@@ -1,0 +1,173 @@
+"""Signed links with which an invited user sets their password and joins.
+
+An emailed link proves that its holder owns the email address. A link that an administrator copied does not, so it only
+works for an unused account that no other organisation has invited, and leaves that account marked as unverified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from allauth.account.adapter import get_adapter
+from allauth.socialaccount.models import SocialAccount
+from django.conf import settings
+from django.core import signing
+from django.db import transaction
+from django.urls import reverse
+
+from apps.accounts import membership
+from apps.accounts.dual_control import PendingChange, SensitiveChange, list_pending_changes, request_second_approval
+from apps.accounts.events import INVITE_LINK_APPROVED, INVITE_LINK_COPIED, INVITE_LINK_USED, PERSON_ADDED
+from apps.accounts.grants import get_role_permissions
+from apps.accounts.lifecycle import lock_person
+from apps.accounts.models import Person, User
+from apps.accounts.permission_codes import ADMINISTER, APPROVE
+from apps.accounts.permissions import may
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, NotFoundError
+from apps.timeline.isolation.row_security import unrestricted
+from apps.timeline.models import Event
+
+COPY_ACTION = "invite_link.copy"
+SALT = "accounts.invite_link"
+INVALID_LINK_MESSAGE = "This link has expired, was revoked or has already been used."
+
+
+@dataclass(frozen=True)
+class InviteLink:
+    """A valid link. `copied_by` is None if it was emailed."""
+
+    person: Person
+    user: User
+    copied_by: Person | None
+
+
+def has_account(user: User) -> bool:
+    """Return whether someone has set up or used the account."""
+    return user.has_usable_password() or user.last_login is not None or SocialAccount.objects.filter(user=user).exists()
+
+
+def build_url(person: Person, *, copied_by: Person | None = None) -> str:
+    """Return the URL of the welcome page or, for an existing account, of its list of invitations."""
+    if person.user is None or not _may_set_password(person.user, is_copied=copied_by is not None):
+        return settings.BASE_URL + reverse("accounts:invitations")
+    payload = [str(person.pk), _get_invitation_id(person), str(copied_by.pk) if copied_by else None]
+    return settings.BASE_URL + reverse("accounts:welcome", args=[signing.dumps(payload, salt=SALT)])
+
+
+def describe_invitation(person: Person) -> dict[str, Any]:
+    """Return the inviter's name ("" for the command line) and the names of the person's roles."""
+    with unrestricted():
+        event = _find_invitation_event(person)
+        role_names = list(person.roles.order_by("name").values_list("name", flat=True))
+    return {"inviter": event.actor_name if event and event.actor_id else "", "role_names": role_names}
+
+
+@transaction.atomic
+def copy_link(person: Person, *, by: Person) -> str | PendingChange:
+    """Return the person's invite link, or the pending approval that `by` needs first.
+
+    Whoever has the link can act as the person, so it needs the same second approval as assigning their roles. Raises
+    ForbiddenError or ApplicationError.
+    """
+    may(by, ADMINISTER, person).raise_if_denied()
+    person = lock_person(person)
+    if not person.is_invited or person.user is None:
+        raise ApplicationError(f"{person.name} has no pending invitation.", state=person.membership)
+    if has_account(person.user):
+        return build_url(person, copied_by=by)  # contains no secret
+    if _has_other_memberships(person):
+        raise ApplicationError(
+            f"The invitation for {person.email} can only be sent by email. Nothing was changed.", code="email_only"
+        )
+    if not _is_copy_approved(person, by) and (pending_change := _request_approval(person, by)):
+        return pending_change
+    record_event(INVITE_LINK_COPIED, person, by=by, name=person.name, email=person.email)
+    return build_url(person, copied_by=by)
+
+
+def apply_approved_copy(by: Person, arguments: Mapping[str, Any]) -> None:
+    """Allow the requester to copy the link after a second person has approved it."""
+    person = Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id)
+    record_event(INVITE_LINK_APPROVED, person, by=by, name=person.name, invitation=arguments["invitation"])
+
+
+def get_valid_link(secret: str) -> InviteLink:
+    """Return the link for `secret`. Raises NotFoundError if it is forged, expired, revoked or used."""
+    try:
+        person_id, invitation_id, copier_id = signing.loads(secret, salt=SALT, max_age=settings.PASSWORD_RESET_TIMEOUT)
+    except signing.BadSignature:
+        raise NotFoundError(INVALID_LINK_MESSAGE) from None
+    with unrestricted():
+        person = Person.objects.select_related("user", "organisation").filter(pk=person_id).first()
+        if person is None or person.user is None or invitation_id != _get_invitation_id(person):
+            raise NotFoundError(INVALID_LINK_MESSAGE)
+        copied_by = Person.objects.filter(pk=copier_id, active=True).first() if copier_id else None
+        if copier_id and (copied_by is None or _has_other_memberships(person)):
+            raise NotFoundError(INVALID_LINK_MESSAGE)
+    is_pending = person.is_invited or (person.active and not has_account(person.user))
+    if not (is_pending and person.user.is_active and _may_set_password(person.user, is_copied=bool(copier_id))):
+        raise NotFoundError(INVALID_LINK_MESSAGE)
+    return InviteLink(person, person.user, copied_by)
+
+
+@transaction.atomic
+def redeem(secret: str, *, password: str) -> None:
+    """Set the password and accept the invitation. Raises NotFoundError if the link is no longer valid."""
+    User.objects.select_for_update(no_key=True).get(pk=get_valid_link(secret).user.pk)
+    link = get_valid_link(secret)  # again, because a concurrent request may have used it
+    person, user = link.person, link.user
+    if user.is_email_unverified:
+        get_adapter().set_password(user, password)  # also revokes the sessions and tokens of whoever set it up
+    else:
+        user.set_password(password)
+    user.is_email_unverified = False
+    user.save(update_fields=["password", "is_email_unverified"])
+    if person.is_invited:
+        membership.accept(person.pk, by=user)
+    if link.copied_by:
+        User.objects.filter(pk=user.pk).update(is_email_unverified=True)
+        with unrestricted():
+            Person.objects.filter(pk=person.pk).update(invite_link_copied_by=link.copied_by.pk)
+            record_event(INVITE_LINK_USED, person, by=person, name=person.name, copied_by=link.copied_by.name)
+
+
+def _may_set_password(user: User, *, is_copied: bool) -> bool:
+    return not has_account(user) or (user.is_email_unverified and not is_copied)
+
+
+def _has_other_memberships(person: Person) -> bool:
+    with unrestricted():
+        return Person.objects.filter(user__people=person).exclude(pk=person.pk).exists()
+
+
+def _find_invitation_event(person: Person) -> Event | None:
+    return membership.get_events(person, PERSON_ADDED.name).first()
+
+
+def _get_invitation_id(person: Person) -> str:
+    """Identify the current invitation, so that inviting someone again does not revive a revoked link."""
+    event = _find_invitation_event(person)
+    return str(event.pk) if event else ""
+
+
+def _is_copy_approved(person: Person, by: Person) -> bool:
+    approvals = membership.get_events(person, INVITE_LINK_APPROVED.name)
+    return approvals.filter(actor_id=by.pk, details__invitation=_get_invitation_id(person)).exists()
+
+
+def _request_approval(person: Person, by: Person) -> PendingChange | None:
+    permissions = frozenset().union(*(get_role_permissions(role) for role in person.roles.all()))
+    if list_pending_changes(person):  # a sensitive role may be awaiting approval
+        permissions |= {APPROVE}
+    change = SensitiveChange(
+        action=COPY_ACTION,
+        subject=person,
+        title=f"Give {by.name} the invite link for {person.name} ({person.email})",
+        arguments={"person": str(person.pk), "invitation": _get_invitation_id(person)},
+        affected_permissions=permissions,
+        detail=f"Anyone who has the link can set up this account and act as {person.name}.",
+    )
+    return request_second_approval(change, by=by)
