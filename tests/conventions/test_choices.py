@@ -42,6 +42,7 @@ FORM_TO_API_FIELD = {
     "RouteForm.moment": "create_notification_rule moment",
     "UpdateForm.audience": "create_update audience",
     "UpdateForm.phase": "create_update phase",
+    "ComposerForm.phase": "create_update phase",
     "ChannelMentionForm.everybody": "set_mention_policy everybody",
     "ChannelMentionForm.present": "set_mention_policy present",
 }
@@ -50,6 +51,7 @@ EXEMPT_FIELDS = {
     "_EnvironmentScopedForm.severity": "base class of the detection forms",
     "ServiceTokenForm.scopes": "shares the operation for personal tokens, which rejects the other scopes",
     "TimelineFilterForm.group": "the API returns the whole timeline",
+    "ComposerForm.audience": "combines the operations for notes and updates",
     "DetailsForm.time_zone": "profile page only",
     "NotificationSettingsForm.ways": "profile page only",
     "SetUpForm.time_zone": "initial setup only",

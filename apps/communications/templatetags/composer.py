@@ -6,7 +6,7 @@ from typing import Any
 
 from django import template
 
-from apps.communications.views.composer_form import ComposerForm
+from apps.communications.updates.forms import ComposerForm
 from apps.incidents.models import Incident
 
 register = template.Library()

@@ -11,8 +11,8 @@ from django.views.decorators.http import require_POST
 
 from apps.accounts.form_posts import add_form_error
 from apps.accounts.requests import Request
+from apps.communications.updates.forms import AUDIENCES, ComposerForm
 from apps.communications.updates.message_templates import list_templates, render_template
-from apps.communications.views.composer_form import AUDIENCES, ComposerForm
 from apps.communications.views.updates import get_template_values, submit_update
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
@@ -63,7 +63,7 @@ def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpRes
     else:
         context = {"message_templates": list_templates(incident), "show_templates": True}
     form = ComposerForm(incident=incident, person=request.person)
-    form.initial |= values
+    form.initial.update(values)
     return _render_composer(request, incident, {**context, "form": form})
 
 

@@ -1,4 +1,4 @@
-"""Forms for updates, share links, routes, the status page and subscriptions."""
+"""Forms for update corrections, share links, routes, the status page and subscriptions."""
 
 from __future__ import annotations
 
@@ -20,27 +20,10 @@ from apps.communications.outbox.formats import is_email_provider, supports_notif
 from apps.communications.status_page.logo import MAX_LOGO_BYTES, MAX_LOGO_KILOBYTES, MEDIA_TYPES, validate_logo
 from apps.deployments.models import Environment
 from apps.incidents.models import Client, Severity
-from apps.incidents.states import IncidentState
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers.models import Connection
 from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Visibility
-
-AUDIENCE_CHOICES = (
-    (Visibility.STAKEHOLDER, "Stakeholders (stakeholder page)"),
-    (Visibility.PUBLIC, "Public (status page)"),
-    (Visibility.INTERNAL, "Team (timeline only)"),
-)
-
-
-NEXT_UPDATE_CHOICES = (
-    ("15", "In 15 minutes"),
-    ("5", "In 5 minutes"),
-    ("30", "In 30 minutes"),
-    ("60", "In 1 hour"),
-    ("", "Not scheduled"),
-)
-
 
 LINK_EXPIRY_CHOICES = (("24", "In 1 day"), ("168", "In 7 days"), ("1", "In 1 hour"), ("", "Never"))
 
@@ -197,30 +180,6 @@ class StatusPageForm(forms.Form):
         }
         data = self.cleaned_data
         return {"open": data["open"], "intro": data["words"], "mail": data["mail"], "names": ordered_names}
-
-
-class UpdateForm(forms.Form):
-    """A status update: text, audience, phase and time of the next update."""
-
-    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
-    text = forms.CharField(
-        label="Message",
-        max_length=4000,
-        widget=forms.Textarea(attrs={"rows": 4}),
-        help_text="In up to three sentences, describe the impact, your response and any action users need to take.",
-    )
-    phase = forms.ChoiceField(
-        label="Phase", required=False, choices=[("", "Current incident state"), *IncidentState.choices]
-    )
-    next_update_minutes = forms.TypedChoiceField(
-        label="Next update", required=False, choices=NEXT_UPDATE_CHOICES, initial="15", coerce=int, empty_value=None
-    )
-    channel = forms.CharField(
-        label="Chat channel",
-        required=False,
-        max_length=80,
-        help_text="Team updates only. Leave blank to post only to the timeline.",
-    )
 
 
 class CorrectionForm(forms.Form):

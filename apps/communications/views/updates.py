@@ -19,8 +19,9 @@ from apps.communications.permissions import may_post_update
 from apps.communications.status_page import live
 from apps.communications.subscribers import subscriptions
 from apps.communications.updates import approval, corrections, lifecycle, unannounced_incidents
+from apps.communications.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.communications.updates.message_templates import MessageTemplate, list_templates, render_template
-from apps.communications.views.forms import NEXT_UPDATE_CHOICES, CorrectionForm, UpdateForm
+from apps.communications.views.forms import CorrectionForm
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import can_see_internal

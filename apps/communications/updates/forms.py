@@ -1,4 +1,4 @@
-"""The form of the incident page's composer, which writes either an internal note or a status update."""
+"""Forms for a status update, and for the incident page's composer, which also writes internal notes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from django import forms
 from apps.accounts.models import Person
 from apps.communications.permissions import may_post_update
 from apps.communications.status_labels import PHASES
-from apps.communications.views.forms import UpdateForm
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
@@ -18,20 +17,56 @@ from apps.incidents.views.forms import NoteForm
 from apps.timeline.exceptions import PermissionResult
 from apps.timeline.models import Visibility
 
+AUDIENCE_CHOICES = (
+    (Visibility.STAKEHOLDER, "Stakeholders (stakeholder page)"),
+    (Visibility.PUBLIC, "Public (status page)"),
+    (Visibility.INTERNAL, "Team (timeline only)"),
+)
+NEXT_UPDATE_CHOICES = (
+    ("15", "In 15 minutes"),
+    ("5", "In 5 minutes"),
+    ("30", "In 30 minutes"),
+    ("60", "In 1 hour"),
+    ("", "Not scheduled"),
+)
 NOTE = "note"
-AUDIENCE_CHOICES = (  # narrowest first
+COMPOSER_AUDIENCE_CHOICES = (  # narrowest first
     (NOTE, "Internal note"),
     (Visibility.INTERNAL, "Team update"),
     (Visibility.STAKEHOLDER, "Stakeholder update"),
     (Visibility.PUBLIC, "Public update"),
 )
-AUDIENCES = [audience for audience, _ in AUDIENCE_CHOICES]
+AUDIENCES = [audience for audience, _ in COMPOSER_AUDIENCE_CHOICES]
+
+
+class UpdateForm(forms.Form):
+    """A status update: text, audience, phase and time of the next update."""
+
+    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
+    text = forms.CharField(
+        label="Message",
+        max_length=4000,
+        widget=forms.Textarea(attrs={"rows": 4}),
+        help_text="In up to three sentences, describe the impact, your response and any action users need to take.",
+    )
+    phase = forms.ChoiceField(
+        label="Phase", required=False, choices=[("", "Current incident state"), *IncidentState.choices]
+    )
+    next_update_minutes = forms.TypedChoiceField(
+        label="Next update", required=False, choices=NEXT_UPDATE_CHOICES, initial="15", coerce=int, empty_value=None
+    )
+    channel = forms.CharField(
+        label="Chat channel",
+        required=False,
+        max_length=80,
+        help_text="Team updates only. Leave blank to post only to the timeline.",
+    )
 
 
 class ComposerForm(UpdateForm):
     """The fields of a status update and of a note. `audience` selects which of them apply."""
 
-    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES, widget=forms.RadioSelect)
+    audience = forms.ChoiceField(label="Audience", choices=COMPOSER_AUDIENCE_CHOICES, widget=forms.RadioSelect)
     text = forms.CharField(label="Message", max_length=4000, widget=forms.Textarea(attrs={"rows": 3}))
     occurred_at = NoteForm.base_fields["occurred_at"]
 
