@@ -6,9 +6,10 @@
   let currentState = "", lastFocused = null;
 
   const formatTime = (lastMessageAt) => portal.wording(new Date(lastMessageAt), "seconds");
+  const formatAge = (lastMessageAt) => `${portal.age(Math.max(1, (Date.now() - lastMessageAt) / 1000))} ago`;
   const labelsByState = {
-    live: (lastMessageAt) => ["Live", ` ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`],
-    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last update ${portal.age((Date.now() - lastMessageAt) / 1000)} ago`]),
+    live: (lastMessageAt) => ["Live", ` ${formatAge(lastMessageAt)}`],
+    reconnecting: (lastMessageAt, neverConnected) => (neverConnected ? ["Connecting", ""] : ["Reconnecting", `, last update ${formatAge(lastMessageAt)}`]),
     stale: (lastMessageAt) => [`Stale since ${formatTime(lastMessageAt)}`, ", not live"],
   };
 
