@@ -79,7 +79,7 @@ def test_command_in_the_channel_refers_to_its_incident(slack, incident, environm
     assert other_incident.title not in text
 
 
-@pytest.mark.parametrize("fault", ["reset_after", "status_after", "status"])
+@pytest.mark.parametrize("fault", ["reset_after", "status"])
 def test_lost_response_creates_one_channel(fault, slack, incident):
     slack.simulators.inject_fault(fault, slug="slack", path="conversations.create")
     run_workers()

@@ -64,12 +64,12 @@ def test_environment_is_typed_if_there_are_too_many_for_a_select(slack, environm
     assert Incident.objects.get().environment == other
 
 
-@pytest.mark.parametrize("text", ["", "help", "frobnicate the database"])
-def test_help_lists_every_subcommand(text, slack):
-    response = slack.run(text)
-    assert response["response_type"] == "ephemeral"
-    assert all(f"/rollback {name}" in response["text"] for name in commands.SUBCOMMANDS)
-    assert text in response["text"]
+def test_help_lists_every_subcommand(slack):
+    for text in ("", "help", "frobnicate the database"):
+        response = slack.run(text)
+        assert response["response_type"] == "ephemeral"
+        assert all(f"/rollback {name}" in response["text"] for name in commands.SUBCOMMANDS)
+        assert text in response["text"]
 
 
 def test_unlinked_user_gets_link_and_keeps_text(slack, incident):
@@ -190,21 +190,18 @@ def test_expired_shortcut_is_reported_by_direct_message(slack, incident):
     assert slack.find_message("expired_trigger_id", MIA)
 
 
-@pytest.mark.parametrize(
-    "view",
-    [
+def test_malformed_submission_gets_an_error(slack):
+    slack.run("declare Links fail")
+    for view in (
         {"callback_id": "unknown"},
         {"callback_id": "propose", "private_metadata": "[" * 1500},
         {"callback_id": "note", "private_metadata": '{"posted_at": 5}', "state": {"values": {"text": [1]}}},
         {"state": {"values": {"title": {"title": {"value": "\0"}}}}},
         {"state": None},
-    ],
-)
-def test_malformed_submission_gets_an_error(view, slack):
-    slack.run("declare Links fail")
-    payload = slack.fill()
-    response = slack.send({**payload, "view": {**payload["view"], **view}})
-    assert response.status_code in (200, 422)
+    ):
+        payload = slack.fill()
+        response = slack.send({**payload, "view": {**payload["view"], **view}})
+        assert response.status_code == 422 or response.json()["response_action"] in ("errors", "push"), view
     assert not Incident.objects.exists()
 
 

@@ -22,8 +22,10 @@ def click_button(world: World, params: dict[str, Any]) -> dict[str, Any]:
     else:
         channel, message = _get_message(workspace, params["ts"])
     button = _require_button(message, str(params["action"]))
-    button_fields = {name: button[name] for name in ("action_id", "value", "text", "type") if name in button}
-    payload = {
+    button_fields: dict[str, Any] = {
+        name: button[name] for name in ("action_id", "value", "text", "type") if name in button
+    }
+    payload: dict[str, Any] = {
         **_build_payload(world, workspace, "block_actions", params["user"]),
         "container": {"type": "message", "message_ts": message["ts"], "channel_id": channel["id"]},
         "channel": {"id": channel["id"], "name": channel["name"]},
