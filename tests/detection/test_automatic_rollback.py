@@ -187,7 +187,9 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
     )
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now() - timedelta(hours=1))
     poll_watch_now(watch)
-    assert "20% of synthetic check requests failed in the last 5 min (threshold: 5)" in get_health(environment).text
+    breached_health = get_health(environment)
+    assert sorted(measurement.threshold for measurement in breached_health.breaches) == [1, 5]
+    assert breached_health.text.count("20%") == 1  # the trigger and the synthetic check measure the same thing
     ProbeRound.objects.all().delete()
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now())
     assert get_health(environment).state == "unmeasured"
