@@ -23,6 +23,7 @@ LOCK_BY_COMMAND = {
     "portal": RUNTIME_LOCK,
     "test": DEVELOPMENT_LOCK,
     "check": DEVELOPMENT_LOCK,
+    "docs": DEVELOPMENT_LOCK,
 }
 PIP_ARGUMENTS = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
 PIP_FETCH_PATTERN = "(?:Collecting|Processing)"  # from an index, or from a directory

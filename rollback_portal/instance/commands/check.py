@@ -55,6 +55,7 @@ CHECKS = (
     ),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
     Check("deployment settings", "manage.py check --deploy --fail-level WARNING", PRODUCTION_ENV),
+    Check("documentation", "-m mkdocs build --strict"),
 )
 
 
