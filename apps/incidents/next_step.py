@@ -207,7 +207,7 @@ def _get_default_step(incident: Incident, person: Person | None, rollback_target
         PROPOSE,
         incident,
         NextStep(
-            "Still failing after the last change" if still_failing else "No rollback proposed yet",
+            "Still failing after the last change" if still_failing else "No rollback in progress",
             f"{breach_text}{rollback_target.version} is known good. You can review the plan and approvers "
             "before submitting.",
             "open",

@@ -126,7 +126,8 @@ def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
             url,
             "View rollback",
         )
-    if rollback.state == "failed" and not incident.resolved_at:
+    was_cancelled_after_approval = rollback.state == "cancelled" and rollback.approved_at is not None
+    if (rollback.state == "failed" or was_cancelled_after_approval) and not incident.resolved_at:
         return _get_failure_prompt(rollback, person, url)
     failed_stage = rollback.stages.filter(state=StageState.FAILED).last()
     if failed_stage and not (
@@ -162,7 +163,7 @@ def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> Next
 
 
 def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
-    """Suggest the same playbook again, or the fallback if that is called for. Otherwise link to the failed run."""
+    """Suggest the same playbook again, or the fallback if that is called for. Otherwise link to the run."""
     action = "View run"
     if person and may_propose(person, rollback.environment):
         plan = load_plan(rollback)
@@ -172,7 +173,8 @@ def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> 
         elif reproposal := find_reproposal(rollback, plan):
             url, action = reproposal.url, "Propose again"
     failure = load_summary(rollback)
-    return NextStep("Rollback failed", failure.brief if failure else rollback.reason, "failed", "rollback", url, action)
+    title = "Rollback failed" if rollback.state == "failed" else "Rollback cancelled"
+    return NextStep(title, failure.brief if failure else rollback.reason, rollback.state, "rollback", url, action)
 
 
 def describe_pending_cleanup(incident: Incident) -> str:

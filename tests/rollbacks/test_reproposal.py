@@ -44,6 +44,14 @@ def test_api_body_repeats_a_rejected_proposal(scenario: Scenario) -> None:
     assert (repeated.revision, repeated.target, repeated.inputs) == (rollback.revision, scenario.good, rollback.inputs)
 
 
+def test_incident_reports_a_cancelled_run_and_offers_to_propose_again(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose())
+    lifecycle.cancel(rollback, by=scenario.rae, reason="Fixing forward instead")
+    assert scenario.run(rollback).state == "cancelled"
+    next_step = hooks.get_next_step(scenario.incident, scenario.rae)
+    assert (next_step.state, next_step.action) == ("cancelled", "Propose again")
+
+
 def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario) -> None:
     scenario.publish(RECOVERY_PLAYBOOK)
     playbook = FAILING_PLAYBOOK % (FAILING_CHECK, "if_it_fails: disaster-recovery")
