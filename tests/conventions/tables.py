@@ -64,7 +64,7 @@ def build_deprecated_commands_table() -> str:
     """Return the table of the commands, subcommands and options whose help text marks them as deprecated."""
     paths = [*ROOT.glob("apps/*/management/commands/*.py"), *ROOT.glob("rollback_portal/management/commands/*.py")]
     sources = {path.stem: path.read_text() for path in paths}
-    sources["faults"] = (ROOT / "tests/faults/__main__.py").read_text()
+    sources["faults"] = (ROOT / "tests/faults/command.py").read_text()
     rows = []
     for command, source in sorted(sources.items()):
         rows += [(f"`{command}`", f"`{new}`") for new in DEPRECATED_COMMAND_RE.findall(source)]

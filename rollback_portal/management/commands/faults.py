@@ -28,7 +28,7 @@ class Command(BaseCommand):
 
     def _import_campaign(self) -> Any:
         try:
-            return import_module("tests.faults.__main__")
+            return import_module("tests.faults.command")
         except ModuleNotFoundError as error:
             if (error.name or "").startswith("tests"):
                 raise CommandError(NOT_INSTALLED_MESSAGE) from None

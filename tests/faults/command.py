@@ -1,4 +1,4 @@
-"""`python -m tests.faults --executions N --seed S`: run a fault campaign and report the results.
+"""`bin/portal faults --executions N --seed S`: run a fault campaign and report the results.
 
 Large campaigns are split into rounds, each with fresh servers: an incident with a hundred rollbacks is unrealistic and
 slows every query on it.
@@ -86,9 +86,3 @@ def _iter_rounds(options: argparse.Namespace, seed: int) -> Iterator[CampaignCon
 
 def _print_line(line: str) -> None:
     print(line, flush=True)
-
-
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="faults", description=__doc__)
-    add_arguments(parser)
-    sys.exit(run_command(parser.parse_args()))
