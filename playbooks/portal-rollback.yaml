@@ -1,7 +1,7 @@
 # Motion Mavericks portal: roll back the application outside a release window (the team's procedure 13-05).
 version: 1
 slug: portal-rollback
-name: Portal rollback
+name: Portal rollback outside a release window
 summary: >-
   Rolls the portal back to its previous stable deployment with notifications paused, then verifies projects, asset
   playback and notifications.

@@ -1,7 +1,7 @@
 # A generic template for any organisation, based on the quick rollback checklist.
 version: 1
 slug: quick-rollback
-name: Quick rollback
+name: Announced rollback with monitoring
 summary: "A minimal rollback: notify the team, roll back, verify, monitor for 15 minutes, and document."
 owner: Reliability Partner
 language: en

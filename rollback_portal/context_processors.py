@@ -14,6 +14,7 @@ from apps.accounts.pickers.picker import MAX_QUERY_LENGTH
 from apps.accounts.requests import Request
 from apps.accounts.search.query import QUERY_TOO_LONG_MESSAGE
 from apps.approvals.requests import acknowledgements, lifecycle
+from apps.demo.access import has_controls
 from rollback_portal.distribution import VERSION
 from rollback_portal.menu import build_menu, build_section_tabs
 
@@ -38,6 +39,7 @@ def page_shell(request: Request) -> dict[str, Any]:
     )
     return {
         **base_context,
+        "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
         "person": person,
         "organisation": request.organisation,
         "organisations": [
@@ -88,6 +90,12 @@ def _get_shell_urls() -> dict[str, str]:
         "sign_out_url": reverse("account_logout"),
         "sign_in_url": reverse("account_login"),
     }
+
+
+def _list_demo_links(person: Person) -> list[dict[str, str]]:
+    if not has_controls(person):
+        return []
+    return [{"title": "Demo controls", "url": reverse("demo:controls"), "icon": "settings"}]
 
 
 def _serialize_organisation_choice(organisation: Any, current: Any) -> dict[str, Any]:

@@ -38,6 +38,8 @@ urlpatterns = [
     path("start/", include("apps.getting_started.urls")),
     path("", include("apps.timeline.urls")),
 ]
+if settings.MODE == "demo":
+    urlpatterns.append(path("demo/", include("apps.demo.urls")))
 if settings.DEBUG or settings.MODE == "demo":
     urlpatterns += [
         path("gallery", gallery, name="gallery"),

@@ -60,7 +60,8 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: M
             }
             connection.base_url = new_url
             connection.save(update_fields=["base_url", "settings"])
-    for environment in Environment.objects.filter(organisation=organisation, kind="production"):
+    production = Environment.objects.filter(organisation=organisation, kind="production")
+    for environment in production.filter(service__slug=team.service.slug):
         filled_roles = set(environment.connections.values_list("role", flat=True))
         missing_connections = {
             role: _get_or_create_connection(organisation, slug, simulator_info)

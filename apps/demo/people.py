@@ -1,4 +1,4 @@
-"""Detects and retires the demo accounts, which share a password that is shown to every visitor."""
+"""Detects and retires the demo accounts, which share a password that is shown on the sign-in page."""
 
 from __future__ import annotations
 
@@ -14,7 +14,12 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 
 def is_demo(database: str = "default") -> bool:
-    """Return True if any demo account can sign in. Works before this version's migrations have been applied.
+    """Return True if any demo account can sign in. Works before this version's migrations have been applied."""
+    return _has_tables(database) and get_seeded_people().using(database).exists()
+
+
+def get_seeded_people() -> QuerySet[Person]:
+    """Return the seeded people who can sign in.
 
     Both email and name must match, because a user may have tried the CLI with one of the demo's addresses.
     """
@@ -22,8 +27,7 @@ def is_demo(database: str = "default") -> bool:
     for team in TEAMS:
         for role, name in team.people.items():
             demo_filter |= Q(email=f"{role}@{team.slug}.example", name=name)
-    people = Person.objects.using(database).filter(demo_filter, active=True, user__is_active=True)
-    return _has_tables(database) and people.exists()
+    return Person.objects.filter(demo_filter, active=True, user__is_active=True)
 
 
 def is_installation(database: str = "default") -> bool:

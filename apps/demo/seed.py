@@ -1,4 +1,4 @@
-"""Seeds the demo from the simulators' data: organisations, people, services, releases and an open incident.
+"""Seeds the demo from the simulators' data: organisations, people, services, history and an open incident.
 
 Idempotent: existing data is left unchanged, except that the simulator URLs are updated.
 """
@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 from django.conf import settings
 from django.contrib.auth.hashers import make_password
@@ -26,6 +25,10 @@ from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.checks.models import ProbeRound
 from apps.communications.status_page import public_page
 from apps.demo import connections, practice_environment, team_profiles
+from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
+from apps.demo.faults import get_simulators
+from apps.demo.history.replay import HistoryReplay
+from apps.demo.history.services import update_public_urls
 from apps.demo.profile_data import TEAM_PROFILES
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
@@ -41,7 +44,7 @@ from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
 
-PASSWORD_FILE, SIGN_INS_FILE = "demo-password", "demo-sign-ins.txt"
+MAIN_TEAM = TEAMS[0]
 PROBE_HISTORY = timedelta(minutes=25)
 PROBE_INTERVAL_SECONDS = 10
 REQUESTS_PER_ROUND = 12
@@ -63,8 +66,7 @@ PASSWORD_WORDS = (
 
 def seed() -> None:
     """Create or complete the demo data. The simulators must be running at PORTAL_SIMULATORS_URL."""
-    port = urlsplit(settings.SIMULATORS_URL).port or 80
-    simulators = Simulators(port)
+    simulators = get_simulators()
     simulator_info = simulators.describe()
     password = get_or_create_password(settings.DATA_DIR)
     password_hash = make_password(password)  # hashing is slow by design, so do it once for all users
@@ -75,6 +77,8 @@ def seed() -> None:
             _seed_team(
                 team, simulator_info, password_hash, practice_environment.create_simulator_accounts(simulators, team)
             )
+        if team is MAIN_TEAM:
+            _seed_story(simulators)
         connections.check_new_connections(team)
     _write_sign_ins(settings.DATA_DIR, password)
 
@@ -111,11 +115,26 @@ def _seed_team(
     if team.slug in BREAK_GLASS_TEAMS:
         organisation.break_glass_allowed = True
         organisation.save(update_fields=["break_glass_allowed"])
-    if team.slug == "motion-mavericks":
-        _open_status_page(environment, people["admin"])
-        _declare_incident(environment, people)
     if team.slug == "pulse":
         _enable_signals(environment, people)
+
+
+def _seed_story(simulators: Simulators) -> None:
+    """Give the main team its history, status page and open incident, unless it already has that incident.
+
+    The history takes many transactions. If it is interrupted, the next start skips the rest of it.
+    """
+    organisation = Organisation.objects.get(slug=MAIN_TEAM.slug)
+    if Incident.objects.filter(organisation=organisation, declared_at__gte=organisation.created_at).exists():
+        return
+    people = {person.email.partition("@")[0]: person for person in Person.objects.filter(organisation=organisation)}
+    environments = Environment.objects.filter(organisation=organisation, kind="production")
+    portal = environments.select_related("service", "live").get(service__slug=MAIN_TEAM.service.slug)
+    if environments.count() == 1:
+        HistoryReplay(portal, people).run(simulators)
+    with transaction.atomic():
+        _open_status_page(environments.select_related("service").order_by("service__name"), people["admin"])
+        _declare_incident(portal, people)
 
 
 def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:
@@ -207,11 +226,11 @@ def register_releases(team: Team, environment: Environment, hosted_deployments: 
         )
 
 
-def _open_status_page(environment: Environment, by: Person) -> None:
+def _open_status_page(environments: Iterable[Environment], by: Person) -> None:
     """Open the public status page and enable subscriptions."""
-    organisation, name = environment.organisation, environment.service.name
+    organisation, names = by.organisation, {environment.pk: environment.service.name for environment in environments}
     email_connection = Connection.objects.get(organisation=organisation, provider="resend")
-    public_page.configure(organisation, by=by, open=True, intro="", names={environment.pk: name}, mail=email_connection)
+    public_page.configure(organisation, by=by, open=True, intro="", names=names, mail=email_connection)
 
 
 def _declare_incident(environment: Environment, people: Mapping[str, Person]) -> Incident:
@@ -290,13 +309,15 @@ def _update_team(team: Team, organisation: Organisation, simulator_info: Mapping
     path = simulator_info["site"]["organisations"][organisation.slug]["objects"]["path"]
     base_url = simulator_info["site"]["base_url"]
     Environment.objects.filter(organisation=organisation, kind="production").update(public_url=base_url + path)
+    if team is MAIN_TEAM:
+        update_public_urls(organisation, base_url)
     if organisation.slug in practice_environment.STAGING_VERSIONS:
         staging = Environment.objects.filter(organisation=organisation, name=practice_environment.STAGING)
         staging.update(public_url=f"{base_url}/{organisation.slug}{practice_environment.STAGING}")
 
 
 def _write_sign_ins(data_dir: Path, password: str) -> None:
-    """Write the email addresses and shared password that bin/demo and the sign-in page display."""
+    """Write the email addresses and shared password that bin/demo prints."""
     lines = [f"Password for all accounts: {password}", ""]
     for team in TEAMS:
         lines.append(team.name)

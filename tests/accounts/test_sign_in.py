@@ -220,14 +220,6 @@ def test_htmx_request_gets_hx_redirect_to_reauthentication(ada: Person) -> None:
     assert response["HX-Redirect"].startswith("/accounts/reauthenticate/")
 
 
-def test_login_page_shows_credentials_only_in_demo_mode(db: None, settings: Any, tmp_path: Any) -> None:
-    settings.MODE, settings.DATA_DIR = "demo", tmp_path
-    (tmp_path / "demo-sign-ins.txt").write_text("founder@motion-mavericks.example  a-password")
-    assert b"founder@motion-mavericks.example" in Client().get(LOGIN).content
-    settings.MODE = "up"
-    assert b"founder@motion-mavericks.example" not in Client().get(LOGIN).content
-
-
 class CountingHasher(MD5PasswordHasher):
     """Password hasher that counts its calls."""
 

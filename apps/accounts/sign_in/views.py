@@ -1,4 +1,4 @@
-"""Sign-in and reauthentication views. In demo mode, the sign-in page lists the demo accounts."""
+"""Sign-in and reauthentication views."""
 
 from __future__ import annotations
 
@@ -52,21 +52,14 @@ class SignInView(LoginView):
         return rate_limits.apply_rate_limit_status(super().form_invalid(form), form)
 
     def get_context_data(self, **kwargs: Any) -> dict[str, Any]:
-        """Add the demo accounts, the SSO provider, and the setup command if no organisation exists yet."""
+        """Add the SSO provider, and the setup command if no organisation exists yet."""
         context = super().get_context_data(**kwargs)
         return {
             **context,
-            "demo_sign_ins": read_demo_sign_ins(),
             "sso_provider": settings.SINGLE_SIGN_ON,
             "setup_command": "" if Organisation.objects.exists() else settings.CALLED("portal setup-link"),
             "next": get_next_url(self.request),
         }
-
-
-def read_demo_sign_ins() -> str:
-    """Return the demo's sign-in hints, or "" outside demo mode."""
-    path = settings.DATA_DIR / "demo-sign-ins.txt"
-    return path.read_text() if settings.MODE == "demo" and path.exists() else ""
 
 
 login = SignInView.as_view()

@@ -55,6 +55,7 @@ from apps.providers.models import Connection
 from apps.timeline.models import Event
 
 CHAT_ROLE = "chat"
+DISPATCH_UID = "communications.dispatcher"  # of `handle_event`
 MAX_NAMES_LISTED = 5  # above this, show a count
 SWEEP_WINDOW = timedelta(hours=1)  # the sweep ignores anything older
 

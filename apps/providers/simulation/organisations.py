@@ -178,14 +178,22 @@ def get_organisation(slug: str) -> Organisation:
 def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
     """Build an organisation from the `join` control action's {organisation, versions, flags?}.
 
+    `releases`, a list of {version, commit, author, age, message}, can replace `versions`.
     The last version is live. Ids use only the slug's letters, so slugs must differ in their letters.
     """
     slug = str(params["organisation"])
-    versions = [str(version) for version in params["versions"]]
-    releases = tuple(
-        Release(version, f"dpl_{slug}{index}", f"{index:07x}", "Tom Okafor", (len(versions) - index) * DAY, version)
+    versions = [str(version) for version in params.get("versions", ())]
+    release_fields = params.get("releases") or [
+        {
+            "version": version,
+            "commit": f"{index:07x}",
+            "author": "Tom Okafor",
+            "age": (len(versions) - index) * DAY,
+            "message": version,
+        }
         for index, version in enumerate(versions)
-    )
+    ]
+    releases = tuple(Release(deployment=f"dpl_{slug}{index}", **fields) for index, fields in enumerate(release_fields))
     return Organisation(
         slug=slug,
         name=slug.capitalize(),

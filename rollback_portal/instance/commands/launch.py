@@ -173,6 +173,7 @@ class Startup:
         print(f"\nReady after {time.monotonic() - self._started_at:.1f}s: {self._env['BASE_URL']}\n", flush=True)
         if self._is_demo and self._data_dir.sign_ins.exists():
             print(self._data_dir.sign_ins.read_text(), flush=True)
+            print(f"To make a rollback fail, open Demo controls: {self._env['BASE_URL']}/demo/controls/\n", flush=True)
         elif setup_url:
             print(f"Complete setup with this one-time link:\n  {setup_url}\n", flush=True)
         elif not self._is_demo:

@@ -8,7 +8,7 @@ from django.core.management.base import BaseCommand, CommandError
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.demo import people
-from apps.demo.seed import PASSWORD_FILE, SIGN_INS_FILE
+from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
 
 
 class Command(BaseCommand):

@@ -1,0 +1,83 @@
+"""Decides who may use the demo's shortcuts: one-click sign-in and the demo controls."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import ip_address
+
+from django.conf import settings
+from django.http import HttpRequest
+from django.http.request import split_domain_port
+
+from apps.accounts.models import Person, Role
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.demo import people
+from apps.demo.teams import TEAMS
+from apps.timeline.isolation.row_security import unrestricted
+
+PASSWORD_FILE, SIGN_INS_FILE = "demo-password", "demo-sign-ins.txt"
+PROXY_HEADERS = ("Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP")
+
+
+@dataclass(frozen=True)
+class DemoAccount:
+    """A seeded account that is still active."""
+
+    email: str
+    name: str
+    role: str
+    role_name: str
+    team_name: str
+
+
+def is_running_demo() -> bool:
+    """Return True if this instance was started as a demo and has not been retired."""
+    return settings.MODE == "demo" and (settings.DATA_DIR / PASSWORD_FILE).exists()
+
+
+def has_controls(person: Person) -> bool:
+    """Return True if `person` may use the demo controls: a member of a demo team who can see internal details."""
+    return (
+        is_running_demo()
+        and any(team.slug == person.organisation.slug for team in TEAMS)
+        and bool(may(person, SEE_INTERNAL))
+    )
+
+
+def get_password_for(request: HttpRequest) -> str:
+    """Return the demo password if the request comes directly from this machine, otherwise ""."""
+    if not (is_running_demo() and _is_local(request)):
+        return ""
+    return (settings.DATA_DIR / PASSWORD_FILE).read_text().strip()
+
+
+def list_accounts() -> list[DemoAccount]:
+    """Return the active seeded accounts, in the order of TEAMS."""
+    with unrestricted():
+        active_emails = set(people.get_seeded_people().values_list("email", flat=True))
+        roles = Role.objects.filter(organisation__slug__in=[team.slug for team in TEAMS])
+        role_names = {
+            (team, slug): name for team, slug, name in roles.values_list("organisation__slug", "slug", "name")
+        }
+    return [
+        DemoAccount(email, name, role, role_names.get((team.slug, role), role), team.name)
+        for team in TEAMS
+        for role, name in team.people.items()
+        if (email := f"{role}@{team.slug}.example") in active_emails
+    ]
+
+
+def _is_local(request: HttpRequest) -> bool:
+    """Check the Host header too, since a tunnel or a DNS rebinding attack also connects from the loopback address."""
+    host = split_domain_port(request.get_host())[0].strip("[]")
+    is_proxied = any(header in request.headers for header in PROXY_HEADERS)
+    is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # nosec B104 # compared, not bound
+    return is_local_host and _is_loopback(request.META.get("REMOTE_ADDR", "")) and not is_proxied
+
+
+def _is_loopback(address: str) -> bool:
+    try:
+        return ip_address(address).is_loopback
+    except ValueError:
+        return False

@@ -1,0 +1,189 @@
+"""Replays the history of the demo's main organisation through the lifecycle functions, with backdated clocks.
+
+Every trigger stays enabled. Audit events therefore have a past `occurred_at`, while their `recorded_at` and the
+`cast_at` of votes, which Postgres sets, show when the demo was seeded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from datetime import datetime, time, timedelta
+from functools import partial
+from hashlib import sha256
+from typing import Any
+
+from django.utils import timezone
+
+from apps.accounts.models import Person
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications.models import Update
+from apps.communications.notifications import dispatcher
+from apps.communications.updates import lifecycle as updates
+from apps.demo.history import data, services
+from apps.demo.history.clock import backdated
+from apps.demo.history.rollbacks import replay_rollback
+from apps.deployments import lifecycle as deployments
+from apps.deployments.models import Environment
+from apps.drills import lifecycle as drills
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
+from apps.playbooks.models import Playbook
+from apps.postmortems import lifecycle as postmortems
+from apps.providers.simulation import Simulators
+from apps.timeline.audit_log import SYSTEM, event_recorded
+from apps.timeline.models import Visibility
+
+MINUTE = timedelta(minutes=1)
+
+
+class HistoryReplay:
+    """Creates the services in `data`, then replays its releases, incidents and drills in chronological order."""
+
+    def __init__(self, portal: Environment, people: Mapping[str, Person]) -> None:
+        self.portal, self.people, self.organisation = portal, people, portal.organisation
+        self.commander = people["incident-commander"]
+        self.now = timezone.localtime(timezone=get_organisation_time_zone(self.organisation))
+        self.environment_ids = {portal.service.slug: portal.pk}
+        self.hosted_deployments: dict[str, dict[str, Any]] = {}
+        self.schedule: list[tuple[datetime, Callable[[datetime], None]]] = []
+
+    def run(self, simulators: Simulators) -> None:
+        """Replay everything. Calls the simulators, so it must run outside a transaction."""
+        self._create_services(simulators)
+        self.schedule += [(self._get_time(entry), partial(self._release, entry)) for entry in data.RELEASES]
+        self.schedule += [(self._get_time(entry), partial(self._start_incident, entry)) for entry in data.INCIDENTS]
+        self.schedule += [(self._get_time(entry), partial(self._hold_drill, entry)) for entry in data.DRILLS]
+        with _notifications_muted():
+            while self.schedule:  # an incident schedules its own resolution and post-mortem
+                self.schedule.sort(key=lambda scheduled: scheduled[0])
+                timestamp, action = self.schedule.pop(0)
+                action(timestamp)
+
+    def _get_time(self, entry: data.PastRelease | data.PastIncident | data.PastDrill) -> datetime:
+        day = self.now.date() - timedelta(days=entry.days_ago)
+        return datetime.combine(day, time.fromisoformat(entry.time), self.now.tzinfo)
+
+    def _get_environment(self, service_slug: str) -> Environment:
+        return Environment.objects.select_related("service", "live").get(pk=self.environment_ids[service_slug])
+
+    def _create_services(self, simulators: Simulators) -> None:
+        for spec in data.SERVICES:
+            releases = [
+                {
+                    "version": release.version,
+                    "commit": sha256(release.summary.encode()).hexdigest()[:7],
+                    "author": self.people[release.author].name,
+                    "age": self.now.timestamp() - self._get_time(release).timestamp(),
+                    "message": release.summary,
+                }
+                for release in data.RELEASES
+                if release.service == spec.slug
+            ]
+            environment, hosted = services.create_production(spec, self.portal, simulators, releases)
+            self.environment_ids[spec.slug], self.hosted_deployments[spec.slug] = environment.pk, hosted
+
+    def _release(self, release: data.PastRelease, at: datetime) -> None:
+        environment = self._get_environment(release.service)
+        hosted = self.hosted_deployments[release.service][release.version]
+        is_suspect = any(
+            incident.rollback
+            and incident.service == release.service
+            and at <= self._get_time(incident) < at + 10 * MINUTE
+            for incident in data.INCIDENTS
+        )
+        with backdated(at):
+            deployment = deployments.register_deployment(
+                environment,
+                by=SYSTEM,
+                reference=hosted["id"],
+                version=release.version,
+                commit=hosted["commit"],
+                author=hosted["author"],
+                summary=release.summary,
+                deployed_at=at,
+                good=None if is_suspect else True,
+                preview_reviewed=True,
+            )
+            if self._get_environment(release.service).live != deployment:  # a rollback has pinned production
+                deployments.record_went_live(environment, deployment, by=SYSTEM, pinned=False)
+
+    def _start_incident(self, past: data.PastIncident, started_at: datetime) -> None:
+        environment, declared_at = self._get_environment(past.service), started_at + past.detection_minutes * MINUTE
+        with backdated(declared_at):
+            incident = incidents.declare(
+                self.organisation,
+                by=self.commander,
+                title=past.title,
+                severity=past.severity,
+                service=environment.service,
+                environment=environment,
+                started_at=started_at,
+                externally_visible=True,
+                affected_users_percent=past.affected_users_percent,
+            )
+        _backdate_declaration(incident, declared_at)
+        self._post_update(incident, past.updates[0], IncidentState.INVESTIGATING, declared_at + MINUTE)
+        identified_at = declared_at + (past.duration_minutes - past.detection_minutes) / 6 * MINUTE
+        with backdated(identified_at):
+            incidents.identify(incident, by=self.commander, suspect=environment.live if past.rollback else None)
+        self._post_update(incident, past.updates[1], IncidentState.IDENTIFIED, identified_at + MINUTE / 2)
+        if past.rollback:
+            replay_rollback(incident, self.people, identified_at + MINUTE, past.rollback)
+        resolved_at = started_at + past.duration_minutes * MINUTE
+        self.schedule.append((resolved_at, partial(self._resolve, incident, past)))
+        self.schedule.append((resolved_at + timedelta(hours=22), partial(self._close, incident, past)))
+
+    def _post_update(self, incident: Incident, text: str, phase: str, at: datetime) -> None:
+        with backdated(at):
+            update = updates.post_update(
+                incident, by=self.commander, audience=Visibility.PUBLIC, text=text, phase=phase
+            )
+        Update.objects.filter(pk=update.pk).update(created_at=at, routed_at=at, mailed_at=at)
+
+    def _resolve(self, incident: Incident, past: data.PastIncident, at: datetime) -> None:
+        with backdated(at):
+            incidents.resolve(incident, by=self.commander)
+        self._post_update(incident, past.updates[2], IncidentState.RESOLVED, at)
+
+    def _close(self, incident: Incident, past: data.PastIncident, at: datetime) -> None:
+        """Publish the post-mortem, if there is one, and close the incident."""
+        incident.refresh_from_db()
+        if past.postmortem:
+            with backdated(at):
+                postmortem = postmortems.start(incident, by=self.commander)
+            with backdated(at + 50 * MINUTE):
+                revision = postmortems.revise(postmortem, by=self.commander, based_on=1, changes=past.postmortem)
+            with backdated(at + 80 * MINUTE):
+                postmortems.review(postmortem, by=self.people["technical-lead"], number=revision.number)
+                postmortems.publish(postmortem, by=self.commander, number=revision.number)
+        with backdated(at + 90 * MINUTE):
+            incidents.close(incident, by=self.commander)
+
+    def _hold_drill(self, past: data.PastDrill, at: datetime) -> None:
+        playbook = Playbook.objects.get(organisation=self.organisation, slug=past.playbook)
+        staging, leader = self.portal.service.environments.get(kind="staging"), self.people[past.leader]
+        with backdated(at), timezone.override(at.tzinfo):
+            drill = drills.start(playbook, by=leader, environment=staging)
+        assert drill.incident is not None
+        _backdate_declaration(drill.incident, at)
+        with backdated(at + past.duration_minutes * MINUTE):
+            drills.close(drill, by=leader, outcome=past.outcome, lessons=past.lessons)
+            incidents.close(drill.incident, by=self.commander)
+
+
+def _backdate_declaration(incident: Incident, declared_at: datetime) -> None:
+    """Set `declared_at`, which defaults to the database's time."""
+    incident.declared_at = declared_at
+    incident.save(update_fields=["declared_at"])
+
+
+@contextmanager
+def _notifications_muted() -> Iterator[None]:
+    """Queue no notifications for the block's events. The periodic sweeps ignore anything this old."""
+    event_recorded.disconnect(dispatch_uid=dispatcher.DISPATCH_UID)
+    try:
+        yield
+    finally:
+        event_recorded.connect(dispatcher.handle_event, dispatch_uid=dispatcher.DISPATCH_UID)

@@ -1,0 +1,177 @@
+"""Replays a past rollback without sending any change to a provider.
+
+The plan, approval request and votes are real. The run is scripted, but uses the engine's state transitions and passes
+the same triggers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from hashlib import sha256
+
+from django.db import connection, transaction
+
+from apps.accounts.models import Person
+from apps.approvals.models import ApprovalRequest
+from apps.demo.history.clock import backdated, django_clock_at
+from apps.demo.history.data import RollbackResult
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.playbooks.models import Playbook
+from apps.rollbacks import causes, events, lifecycle, proposals
+from apps.rollbacks.changes import describe_failure, get_changes
+from apps.rollbacks.engine import attempts, run_end, served_release
+from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.transitions import transition_run, transition_step
+from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
+from apps.timeline.event_kinds import EventKind
+from rollback_portal.sdk.contract import Outcome, OutcomeKind
+from rollback_portal.sdk.results import ErrorCategory
+
+PLAYBOOK = "instant-rollback"
+REJECTION_STATUS, REJECTION_MESSAGE = 409, "Another promotion is in progress for this project"
+
+
+def replay_rollback(incident: Incident, people: Mapping[str, Person], at: datetime, result: RollbackResult) -> None:
+    """Propose a rollback to the last good release at `at`, approve it, and record a run that ends with `result`."""
+    revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
+    assert revision is not None
+    with backdated(at):
+        target = proposals.select_target(incident, revision, None)
+        proposal = proposals.prepare(
+            incident, by=people["on-call-engineer"], revision=revision, target=target, inputs={}
+        )
+    approved_at = at + timedelta(seconds=50 + 37 * (incident.number % 5))
+    with transaction.atomic():  # no worker may see the run before it has ended
+        with django_clock_at(at):  # Postgres compares the request's expiry with the real time
+            run = proposals.propose(*proposal)
+        _backdate_proposal(run, at)
+        with backdated(approved_at):
+            _approve(run, people)
+        _replay_run(Rollback.objects.get(pk=run.pk), approved_at, result)
+
+
+def _backdate_proposal(run: Rollback, at: datetime) -> None:
+    approval_request = run.approval_request
+    due_at = approval_request.due_at and at + (approval_request.due_at - approval_request.requested_at)
+    ApprovalRequest.objects.filter(pk=approval_request.pk).update(requested_at=at, due_at=due_at)
+    Rollback.objects.filter(pk=run.pk).update(proposed_at=at)
+
+
+def _approve(run: Rollback, people: Mapping[str, Person]) -> None:
+    available = dict(people)
+    for slot in sorted(run.approval_request.slots.all(), key=lambda slot: len(slot.roles)):
+        approver = available.pop(next(role for role in slot.roles if role in available))
+        lifecycle.vote(run, by=approver, decision="approve", plan_hash=run.plan_hash)
+
+
+def _replay_run(run: Rollback, at: datetime, result: RollbackResult) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT set_config('app.fence', %s, true)", [str(run.fence)])
+    with backdated(at):
+        transition_run(run, RollbackState.RUNNING)
+        _record(events.RUN_STARTED, run, title=run_end.get_title(run))
+    for step in run.steps.all():
+        at = _replay_step(run, step, at + timedelta(seconds=1), result)
+        if step.state == StepState.FAILED:
+            break
+    with backdated(at):
+        _finish(run, succeeded=result == "succeeded")
+
+
+def _replay_step(run: Rollback, step: Step, at: datetime, result: RollbackResult) -> datetime:
+    """Run one step from `at`, and return when it ended."""
+    cause = _build_rejection(run, step) if result == "request_rejected" else None
+    with backdated(at):
+        transition_step(step, StepState.RUNNING)
+        _record(events.STEP_STARTED, run, position=step.position, name=step.name, provider=step.provider)
+        if step.kind == "action":
+            _replay_attempt(run, step, at, cause)
+    if cause:
+        failure, seconds = causes.describe(cause), 1.0
+    elif step.kind == "check" and result == "check_failed":
+        failure, seconds = "GET / returned 503, expected 200.", step.timeout_seconds
+    else:
+        failure, seconds = "", step.typical_seconds * (0.8 + 0.15 * (run.number % 4)) + 1
+    ended_at = at + timedelta(seconds=seconds)
+    with backdated(ended_at):
+        if failure:
+            transition_step(step, StepState.FAILED, message=failure, cause=cause)
+        else:
+            _complete_step(run, step, ended_at)
+        event_kind = events.STEP_FAILED if failure else events.STEP_SUCCEEDED
+        _record(event_kind, run, position=step.position, name=step.name, message=step.message, state=step.state)
+    return ended_at
+
+
+def _build_rejection(run: Rollback, step: Step) -> causes.Cause:
+    hosting = run.environment.connections.get(role=step.role).connection
+    return {
+        "category": ErrorCategory.REJECTED,
+        "status": REJECTION_STATUS,
+        "provider_message": REJECTION_MESSAGE,
+        "provider": "Vercel",
+        "connection": {"id": str(hosting.pk), "name": hosting.name},
+        "phase": "request",
+    }
+
+
+def _replay_attempt(run: Rollback, step: Step, at: datetime, cause: causes.Cause | None) -> None:
+    key = sha256(str(step.pk).encode()).hexdigest()
+    attempt = Attempt.objects.create(
+        organisation_id=run.organisation_id,
+        rollback=run,
+        step=step,
+        position=step.position,
+        number=1,
+        fence=run.fence,
+        idempotency_key=key,
+        request_digest=key,
+        intended_at=at,
+        send_before=at,
+        cause=cause,
+    )
+    _record(events.ATTEMPT_INTENDED, run, position=step.position, name=step.name, provider="Vercel", number=1)
+    if cause:
+        outcome = Outcome(OutcomeKind.REJECTED, causes.describe(cause), status=cause["status"])
+        attempts.close_attempt(run, step, attempt, outcome)
+    else:
+        outcome = Outcome(OutcomeKind.SUCCEEDED, "Vercel accepted the request.", status=200)
+        attempts.close_attempt(run, step, attempt, outcome)
+        transition_step(step, StepState.VERIFYING)
+
+
+def _complete_step(run: Rollback, step: Step, at: datetime) -> None:
+    if step.kind == "check":
+        message = "GET / returned 200."
+    elif step.action == "rollback":
+        message = f"The public URL serves {run.target.version}."
+        served_release.record_target_live(run)
+    else:
+        message = f"{run.previous} no longer serves active sessions."
+    if step.kind == "action":
+        step.indicators = {**step.indicators, "serving": {"state": "done", "text": message, "at": at.isoformat()}}
+    step.proof = [{"mark": "done", "text": message}]
+    transition_step(step, StepState.SUCCEEDED, message=message)
+
+
+def _finish(run: Rollback, *, succeeded: bool) -> None:
+    title = run_end.get_title(run)
+    if succeeded:
+        transition_run(run, RollbackState.SUCCEEDED)
+        _record(events.SUCCEEDED, run, title=title)
+        incidents.start_monitoring(run.incident)
+    else:
+        steps = list(run.steps.prefetch_related("attempts"))
+        reason = describe_failure(steps, get_changes(steps, load_plan(run)))
+        transition_run(run, RollbackState.FAILED, reason=reason)
+        _record(events.FAILED, run, title=title, reason=reason)
+        incidents.halt_recovery(run.incident, reason=reason)
+    Rollback.objects.filter(pk=run.pk).update(wake_at=None)
+
+
+def _record(event_kind: EventKind, run: Rollback, **details: DetailValue) -> None:
+    record_event(event_kind, run, by=SYSTEM, incident=run.incident_id, **details)  # type: ignore[arg-type]

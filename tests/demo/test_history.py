@@ -1,0 +1,59 @@
+"""The main team's history is consistent, lies in the past and notifies no one."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.utils import timezone
+
+from apps.communications.models import Notification
+from apps.communications.notifications import dispatcher, run_notifications
+from apps.demo import seed
+from apps.demo.history import data
+from apps.deployments.models import Environment
+from apps.deployments.production.live_release import get_active_pin
+from apps.drills import reminders
+from apps.drills.models import Drill
+from apps.incidents.models import Incident
+from apps.postmortems.models import Postmortem
+from apps.providers.simulation import Simulators
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit.verifier import verify_chain
+from apps.timeline.models import Event
+
+
+@pytest.mark.django_db(transaction=True)
+def test_history_is_seeded_once_and_has_no_side_effects(
+    demo_password: str, simulators: Simulators, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings.SIMULATORS_URL = f"http://127.0.0.1:{simulators.port}"
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
+    monkeypatch.setattr(seed, "TEAMS", (seed.MAIN_TEAM,))
+    seed.seed()
+    seed.seed()
+    dispatcher.sweep()
+    run_notifications.announce_runs()
+    reminders.send_reminders()
+
+    open_incident = Incident.objects.active().get()
+    assert open_incident.environment.live.version == "v2.31.0"
+    assert open_incident.number == Incident.objects.count() == len(data.INCIDENTS) + len(data.DRILLS) + 1
+    assert set(Notification.objects.values_list("incident", flat=True)) == {open_incident.pk}
+    assert simulators.effects() == []
+    assert verify_chain(open_incident.organisation_id)[1] is None
+
+    past_events = Event.objects.exclude(incident=None).exclude(incident=open_incident)
+    assert not past_events.filter(occurred_at__gt=timezone.now() - timedelta(days=7)).exists()
+    assert set(Postmortem.objects.values_list("state", flat=True)) == {"published"}
+    assert Drill.objects.filter(state="held").count() == len(data.DRILLS)
+    assert set(Rollback.objects.values_list("state", flat=True)) == {"succeeded", "failed"}
+    for run in Rollback.objects.all():
+        assert run.incident.declared_at < run.proposed_at < run.approved_at < run.finished_at < run.incident.resolved_at
+        assert run.approval_request.votes.exists()
+
+    for service in data.SERVICES:
+        environment = Environment.objects.get(service__slug=service.slug)
+        releases = [release.version for release in data.RELEASES if release.service == service.slug]
+        assert (environment.live.version, get_active_pin(environment)) == (releases[-1], None)
+        assert environment.public_url == f"{simulators.get_url('site')}/{service.slug}"
+        assert environment.connections.count() == 2
