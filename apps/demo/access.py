@@ -72,7 +72,7 @@ def _is_local(request: HttpRequest) -> bool:
     """Check the Host header too, since a tunnel or a DNS rebinding attack also connects from the loopback address."""
     host = split_domain_port(request.get_host())[0].strip("[]")
     is_proxied = any(header in request.headers for header in PROXY_HEADERS)
-    is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # nosec B104 # compared, not bound
+    is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # noqa: S104 # nosec B104 # not bound
     return is_local_host and _is_loopback(request.META.get("REMOTE_ADDR", "")) and not is_proxied
 
 

@@ -53,7 +53,7 @@ def controls(request: Request) -> HttpResponse:
     """Show the armed fault, arm another or clear it."""
     if not access.has_controls(request.person):
         raise Http404
-    form = FaultForm(request.POST if request.method == "POST" else None, initial={"fault": "server_error"})
+    form = FaultForm(request.POST if request.method == "POST" else None)
     try:
         fault_controls = FaultControls(request.organisation.slug)
         if "clear" in request.POST:
@@ -65,6 +65,7 @@ def controls(request: Request) -> HttpResponse:
         armed = fault_controls.get_armed()
     except SimulatorProcessError as error:
         raise ApplicationError("The provider simulators are not responding. Restart the demo.") from error
+    form.initial["fault"] = armed.key if armed else next(iter(FAULT_OPTIONS))
     team = next(team for team in TEAMS if team.slug == request.organisation.slug)
     context = {"armed": armed, "form": form, "service_name": team.service.name}
     return render(request, "demo/controls.html", context, status=422 if form.errors else 200)

@@ -104,10 +104,10 @@ def _begin_and_lock_tables(cursor: CursorWrapper) -> None:
 def finished_rollback(slug: str) -> Rollback:
     """Return a succeeded rollback. If none exists, approve one and wait for the demo's worker to run it."""
     organisation = Organisation.objects.get(slug=slug)
-    rows = Rollback.objects.filter(organisation=organisation, kind="rollback")
+    rows = Rollback.objects.filter(organisation=organisation, kind="rollback", service__slug="portal")
     if rows.exists():
         return rows.filter(state="succeeded").order_by("number")[0]
-    incident = Incident.objects.filter(organisation=organisation).select_related("environment__live")[0]
+    incident = Incident.objects.active().filter(organisation=organisation).select_related("environment__live")[0]
     commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
     revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
     assert revision is not None
