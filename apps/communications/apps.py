@@ -46,7 +46,7 @@ class CommunicationsConfig(AppConfig):
         from apps.timeline.audit_log import event_recorded
 
         approved_plan.register_mention_resolver(role_mentions.resolve_step_mentions)  # resolves “@role” in run messages
-        event_recorded.connect(dispatcher.handle_event, dispatch_uid=dispatcher.DISPATCH_UID)
+        event_recorded.connect(dispatcher.handle_event, dispatch_uid="communications.telling")
         hook_received.connect(interactions.handle_webhook, dispatch_uid="communications.pressing")
         hook_received.connect(mailing.handle_webhook, dispatch_uid="communications.mailing")
         hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")

@@ -6,7 +6,9 @@ misses.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any
 
@@ -55,14 +57,25 @@ from apps.providers.models import Connection
 from apps.timeline.models import Event
 
 CHAT_ROLE = "chat"
-DISPATCH_UID = "communications.dispatcher"  # of `handle_event`
 MAX_NAMES_LISTED = 5  # above this, show a count
 SWEEP_WINDOW = timedelta(hours=1)  # the sweep ignores anything older
+
+_is_muted: ContextVar[bool] = ContextVar("notifications_muted", default=False)
+
+
+@contextmanager
+def muted() -> Iterator[None]:
+    """Queue no notifications for events committed in the block. For backdated events, which the sweep also ignores."""
+    token = _is_muted.set(True)
+    try:
+        yield
+    finally:
+        _is_muted.reset(token)
 
 
 def handle_event(sender: Any, *, event_id: Any, kind: str, **kwargs: Any) -> None:
     """Queue notifications for a newly committed event. The sweep recovers from any failure here."""
-    if kind not in EVENT_HANDLERS and kind not in REFRESH_EVENT_KINDS:
+    if _is_muted.get() or (kind not in EVENT_HANDLERS and kind not in REFRESH_EVENT_KINDS):
         return
     if event := Event.objects.select_related("incident").filter(pk=event_id).first():
         schedule_refresh(event)

@@ -6,8 +6,7 @@ Every trigger stays enabled. Audit events therefore have a past `occurred_at`, w
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from datetime import datetime, time, timedelta
 from functools import partial
 from hashlib import sha256
@@ -32,7 +31,7 @@ from apps.incidents.states import IncidentState
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.providers.simulation import Simulators
-from apps.timeline.audit_log import SYSTEM, event_recorded
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Visibility
 
 MINUTE = timedelta(minutes=1)
@@ -55,7 +54,7 @@ class HistoryReplay:
         self.schedule += [(self._get_time(entry), partial(self._release, entry)) for entry in data.RELEASES]
         self.schedule += [(self._get_time(entry), partial(self._start_incident, entry)) for entry in data.INCIDENTS]
         self.schedule += [(self._get_time(entry), partial(self._hold_drill, entry)) for entry in data.DRILLS]
-        with _notifications_muted():
+        with dispatcher.muted():
             while self.schedule:  # an incident schedules its own resolution and post-mortem
                 self.schedule.sort(key=lambda scheduled: scheduled[0])
                 timestamp, action = self.schedule.pop(0)
@@ -177,13 +176,3 @@ def _backdate_declaration(incident: Incident, declared_at: datetime) -> None:
     """Set `declared_at`, which defaults to the database's time."""
     incident.declared_at = declared_at
     incident.save(update_fields=["declared_at"])
-
-
-@contextmanager
-def _notifications_muted() -> Iterator[None]:
-    """Queue no notifications for the block's events. The periodic sweeps ignore anything this old."""
-    event_recorded.disconnect(dispatch_uid=dispatcher.DISPATCH_UID)
-    try:
-        yield
-    finally:
-        event_recorded.connect(dispatcher.handle_event, dispatch_uid=dispatcher.DISPATCH_UID)
