@@ -14,6 +14,9 @@ INVITE_LINK_COPIED = register_event_kind("invite_link.copied", "{actor} copied t
 INVITE_LINK_USED = register_event_kind(
     "invite_link.used", "{name} set up their account with the invite link that {copied_by} copied."
 )
+ACCOUNT_RECLAIMED = register_event_kind(
+    "account.reclaimed", "{actor} verified their email address. The account's earlier credentials were revoked."
+)
 PERSON_RENAMED = register_event_kind("person.renamed", "{before} changed their name to {name}.")
 PERSON_DEACTIVATED = register_event_kind(
     "person.deactivated", "{actor} deactivated {name} and revoked their sessions and tokens."

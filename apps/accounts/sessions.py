@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 from uuid import UUID
 
 from allauth.account.authentication import get_authentication_records
+from allauth.mfa.models import Authenticator
 from allauth.socialaccount.models import SocialAccount
 from allauth.usersessions.models import UserSession
 from django.conf import settings
@@ -18,12 +19,13 @@ from django.db.models import Q
 from django.http import HttpRequest
 from django.utils import timezone
 
-from apps.accounts.events import SESSIONS_ENDED
+from apps.accounts.events import ACCOUNT_RECLAIMED, SESSIONS_ENDED
 from apps.accounts.models import Person, Token, User
 from apps.timeline.audit_log import record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.row_security import unrestricted
 
+_credential_revokers: list[Callable[[Person], None]] = []
 STARTED_AT_KEY = "begun_at"  # session key: sign-in time as a Unix timestamp
 
 # User-Agent markers, most specific first, because most browsers also name others.
@@ -117,6 +119,29 @@ def revoke_others(request: HttpRequest) -> int:
     revoked_count = revoke(request.user, except_key=request.session.session_key)
     record_account_event(SESSIONS_ENDED, cast(User, request.user), count=revoked_count)
     return revoked_count
+
+
+def register_credential_revoker(revoker: Callable[[Person], None]) -> None:
+    """Register a function that revokes another app's way of acting as a person, such as a linked chat account."""
+    _credential_revokers.append(revoker)
+
+
+def reclaim_account(user: User) -> None:
+    """Revoke every credential of an unverified account, whose owner has just proved their email address.
+
+    The account was set up through a copied invite link, possibly by the administrator who copied it.
+    """
+    user.set_unusable_password()
+    user.is_email_unverified = False
+    user.save(update_fields=["password", "is_email_unverified"])
+    Authenticator.objects.filter(user=user).delete()
+    revoke(user)
+    with unrestricted():
+        for person in Person.objects.filter(user=user).order_by("organisation_id"):
+            person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
+            for revoker in _credential_revokers:
+                revoker(person)
+            record_event(ACCOUNT_RECLAIMED, person, by=person)
 
 
 def revoke_if_inactive(user: User | None) -> None:

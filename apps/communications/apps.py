@@ -113,8 +113,11 @@ class CommunicationsConfig(AppConfig):
         register_follow_up_source(playbook_messages.iter_commitments)
 
     def _register_erasure_hooks(self) -> None:
-        """Register the data to delete when a person is erased."""
+        """Register what to remove when a person is erased or their credentials are revoked."""
         from apps.accounts.people.erasure import register_erasure_cleanup
+        from apps.accounts.sessions import register_credential_revoker
+        from apps.communications.chat.accounts import unlink_all_accounts
         from apps.communications.notifications import erasure
 
         register_erasure_cleanup(erasure.erase_contact_data)
+        register_credential_revoker(unlink_all_accounts)

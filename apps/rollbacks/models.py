@@ -177,9 +177,10 @@ class Step(OrganisationRow):
     compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
     undo_until = models.DateTimeField(null=True)  # deadline for verifying an accepted undo
     max_attempts = models.PositiveSmallIntegerField(default=5)
-    last_reviewed_attempt = models.PositiveSmallIntegerField(
-        default=0, db_column="allowed_after"
-    )  # last attempt reviewed by an operator
+    # At the last Retry: the latest attempt number of each "kind:part", and the highest of them. Earlier versions
+    # stored only the highest.
+    reviewed_attempts = models.JSONField(null=True)
+    last_reviewed_attempt = models.PositiveSmallIntegerField(default=0, db_column="allowed_after")
     agreement = models.CharField(
         max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True
     )  # see 0008

@@ -132,6 +132,7 @@ class Verification:
     readings: Sequence[tuple[str, str]] = ()
     counts: Mapping[str, int] = field(default_factory=dict)
     cause: ErrorCause | None = None
+    is_transient: bool = False
 
 
 @dataclass(frozen=True)
@@ -153,7 +154,8 @@ class CheckResult:
 
     `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A metric check also sets `value`
     in the check's unit, the window actually covered, and the number of samples. A row count check sets `counts` by
-    name. `cause` is the provider's error, if one made the result unknown.
+    name. `cause` is the provider's error, if one made the result unknown. A failure `is_transient` if the check may
+    pass while its step waits, as CI does; it then never blocks a proposal.
     """
 
     holds: bool | None
@@ -165,6 +167,7 @@ class CheckResult:
     as_of: datetime | None = None
     counts: Mapping[str, int] = field(default_factory=dict)
     cause: ErrorCause | None = None
+    is_transient: bool = False
 
 
 @dataclass(frozen=True)

@@ -13,20 +13,21 @@ from urllib.parse import parse_qs, urlsplit
 
 import jwt
 import pytest
+from allauth.mfa.models import Authenticator
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from django.test import Client
 from playwright.sync_api import expect
 
 from apps.accounts import lifecycle
-from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment
+from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.accounts.roles import directory_groups
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.browser import localhost_site, open_page
-from tests.accounts.conftest import sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.sso_flow import (
     SSO_CALLBACK_PATH,
     SSO_START_PATH,
@@ -53,6 +54,22 @@ def test_verified_email_signs_in_and_redirects_to_next(rae: Person, oidc_provide
     assert browser.get("/profile/").context["person"] == rae
     event = Event.objects.get(kind="person.sign_in_tied")
     assert event.text == "Rae Reliability linked their Harbour ID account for sign-in."
+
+
+def test_sso_revokes_credentials_set_up_through_a_copied_invite_link(rae: Person, oidc_provider: Provider) -> None:
+    User.objects.filter(pk=rae.user_id).update(is_email_unverified=True)
+    Authenticator.objects.create(user=rae.user, type=Authenticator.Type.WEBAUTHN, data={})
+    copier_browser, copier_api = sign_in(rae), make_api_client(rae)
+    assert copier_api.get("/api/v1/incidents").status_code == 200
+
+    browser = Client()
+    sign_in_with_sso(browser)
+
+    assert browser.get("/profile/").status_code == 200
+    assert copier_browser.get("/profile/").status_code == 302
+    assert copier_api.get("/api/v1/incidents").status_code == 401
+    user = User.objects.get(pk=rae.user_id)
+    assert not (user.has_usable_password() or user.is_email_unverified or Authenticator.objects.exists())
 
 
 def test_authorization_request_has_state_nonce_and_pkce_but_no_secret(rae: Person, oidc_provider: Provider) -> None:

@@ -234,3 +234,12 @@ def test_compensation_runs_in_reverse_order() -> None:
         steps[2],
     ]
     assert decide(make_run(*compensated_steps, compensating=True), NOW) == Finish("failed", "")
+
+
+def test_retry_of_one_part_does_not_review_a_later_attempt_of_another_part() -> None:
+    attempts = {
+        "a": [AttemptSnapshot(1, "rejected"), AttemptSnapshot(2, "succeeded")],
+        "b": [AttemptSnapshot(1, "conflict")],
+    }
+    step = make_step(parts=("a", "b"), attempts=attempts, reviewed_attempts={"apply:a": 1}, last_reviewed_attempt=1)
+    assert isinstance(decide(make_run(step), NOW), AskOperator)

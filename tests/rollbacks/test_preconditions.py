@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import preconditions
 from tests.accounts.conftest import sign_in
+from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 
 PLAYBOOK = """
@@ -57,3 +59,13 @@ def test_inconclusive_precondition_only_warns(
     if fault:
         scenario.outside.inject_fault(**fault, reads=True, times=9)
     assert get_finding_level(scenario.propose(PLAYBOOK % step, prefix="shrae:")) == "warning"
+
+
+def test_failure_that_may_pass_while_the_step_waits_only_warns(scenario: Scenario) -> None:
+    connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider="http")
+    EnvironmentConnection.objects.create(
+        organisation=scenario.organisation, environment=scenario.environment, role="code", connection=connection
+    )
+    scenario.outside.inject_fault(kind="status", slug="http", status=503, reads=True, times=9)
+    rollback = scenario.propose(PLAYBOOK % "check: {use: code.check, with: {path: /health}}", prefix="share:")
+    assert get_finding_level(rollback) == "warning"

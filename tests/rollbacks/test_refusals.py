@@ -91,6 +91,21 @@ def test_refused_read_waits_for_retry_and_changes_production_once(
     assert len(list_effective_requests(scenario)) == 1
 
 
+def test_retry_does_not_repeat_a_findable_request_while_its_effect_is_unreadable(scenario: Scenario) -> None:
+    rollback = start(scenario, STEPS_BY_PROVIDER["slack"])
+    scenario.outside.inject_fault(kind="reset_after", slug="slack")  # the message is posted, the response is lost
+    scenario.run(rollback, until=lambda run: run.attempts.exists())
+    scenario.outside.inject_fault(kind="status", slug="slack", status=401, reads=True, times=999)
+    assert scenario.run(rollback).state == "needs_operator"
+
+    scenario.outside.control("faults", method="DELETE")
+    scenario.outside.inject_fault(kind="status", slug="slack", status=500, reads=True, times=999)
+    requests.retry(rollback, 1, by=scenario.rae, reason="Token replaced")
+
+    assert scenario.run(rollback).state == "needs_operator"
+    assert list_attempt_states(rollback) == ["conflict"]
+
+
 def test_same_run_continues_once_another_approver_accepts_replaced_credentials(scenario: Scenario) -> None:
     rollback, hosting = start(scenario), scenario.environment.connections.get(role="hosting").connection
     scenario.outside.inject_fault(kind="status", slug="vercel", status=401)

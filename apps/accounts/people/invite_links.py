@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from allauth.account.adapter import get_adapter
 from allauth.socialaccount.models import SocialAccount
 from django.conf import settings
 from django.core import signing
@@ -25,6 +24,7 @@ from apps.accounts.lifecycle import lock_person
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
+from apps.accounts.sessions import reclaim_account
 from apps.timeline.audit_log import record_event
 from apps.timeline.exceptions import ApplicationError, NotFoundError
 from apps.timeline.isolation.row_security import unrestricted
@@ -120,11 +120,9 @@ def redeem(secret: str, *, password: str) -> None:
     link = get_valid_link(secret)  # again, because a concurrent request may have used it
     person, user = link.person, link.user
     if user.is_email_unverified:
-        get_adapter().set_password(user, password)  # also revokes the sessions and tokens of whoever set it up
-    else:
-        user.set_password(password)
-    user.is_email_unverified = False
-    user.save(update_fields=["password", "is_email_unverified"])
+        reclaim_account(user)
+    user.set_password(password)
+    user.save(update_fields=["password"])
     if person.is_invited:
         membership.accept(person.pk, by=user)
     if link.copied_by:

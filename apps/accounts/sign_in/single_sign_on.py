@@ -32,7 +32,7 @@ from apps.accounts import membership, reauthentication
 from apps.accounts.events import SSO_ACCOUNT_LINKED
 from apps.accounts.models import Person, User
 from apps.accounts.roles import directory_groups
-from apps.accounts.sessions import list_active_people
+from apps.accounts.sessions import list_active_people, reclaim_account
 from apps.accounts.sign_in import audit, id_tokens
 from apps.accounts.sign_in import claims as oidc_claims
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -220,6 +220,8 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
 
 def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: dict[str, Any]) -> None:
     user = sociallogin.user if sociallogin.is_existing else _find_user_by_email(claims)
+    if user and user.is_email_unverified:
+        reclaim_account(user)  # before SSO groups grant roles that no second approver sees
     if user and not sociallogin.is_existing and not user.has_usable_password():
         membership.accept_sole_invitation(user)
     people = list_active_people(user) if user else []

@@ -155,6 +155,12 @@ def unlink_account(account: ChatAccount, *, by: Person) -> ChatAccount:
     return account
 
 
+def unlink_all_accounts(person: Person) -> None:
+    """Unlink every chat account of the person."""
+    for account in ChatAccount.objects.filter(person=person, ended_at=None):
+        unlink_account(account, by=person)
+
+
 def find_linked_person(connection: Connection, interaction: ChatInteraction) -> Person | None:
     """Return the person linked to the interaction's chat account, or None if it is not linked."""
     links = get_active_accounts(connection).filter(

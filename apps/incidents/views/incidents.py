@@ -99,7 +99,7 @@ def new_incident(request: Request) -> HttpResponse:
     if form.is_valid():
         fields = form.cleaned_data
         environment = fields.pop("environment")
-        fields["components"] = fields.pop("parts")
+        fields["components"] = fields.pop("parts", None)
         try:
             incident = lifecycle.declare_once(
                 request.organisation, by=request.person, service=environment.service, environment=environment, **fields

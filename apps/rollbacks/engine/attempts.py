@@ -118,12 +118,21 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
         _record_already_satisfied(leased_run, position, part, observation.summary, journal)
         return
     cause = leased_run.build_cause(position, observation.cause, "baseline")
-    if cause and causes.is_fixable(cause) and _requires_baseline(leased_run, planned_step, part):
+    expected_identity = planned_step.get_expected_identity(part)
+    is_required = planned_step.spec["on_failure"] != "continue"
+    may_duplicate = is_required and _has_unresolved_findable_attempt(leased_run, planned_step, part)
+    # Some credentials may write but not read, so a state that was unreadable during planning is not required now.
+    needs_baseline = may_duplicate or (is_required and expected_identity is not None)
+    if cause and causes.is_fixable(cause) and needs_baseline:
         with leased_run.fenced_if_unchanged():
             leased_run.write_log_lines(journal, position)
         raise BaselineDeniedError(cause)
-    expected_identity = planned_step.get_expected_identity(part)
-    if (
+    if may_duplicate and (observation.seen is ObservedState.UNREADABLE or observation.in_progress):
+        stop_reason = (
+            f"Could not determine whether the earlier request took effect: {observation.summary} It was not sent "
+            "again. Retry later."
+        )
+    elif (
         expected_identity is not None
         and observation.identity
         and dict(observation.identity) != dict(expected_identity)
@@ -143,19 +152,12 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
     send_attempt(leased_run, position, part, "apply", observation, journal)
 
 
-def _requires_baseline(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
-    """Return True if the part must not be sent while access to its state is denied.
-
-    Some credentials may write but not read. If the state was already unreadable during planning, the request is
-    therefore sent, unless it could repeat an earlier attempt whose outcome is unknown.
-    """
-    if planned_step.spec["on_failure"] == "continue":
-        return False
-    may_repeat = planned_step.action.idempotency_class is IdempotencyClass.FINDABLE and any(
+def _has_unresolved_findable_attempt(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
+    """Return True if an earlier class C request may have taken effect, so that only a read can prevent a duplicate."""
+    return planned_step.action.idempotency_class is IdempotencyClass.FINDABLE and any(
         attempt.state == AttemptState.CONFLICT
         for attempt in leased_run.get_attempts(planned_step.position, "apply", part)
     )
-    return may_repeat or planned_step.get_expected_identity(part) is not None
 
 
 def send_attempt(

@@ -184,7 +184,7 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
             continue
         attempts = step.attempts.get(part, ())
         decision = fail_if_optional(step, _decide_attempt(step, attempts, now, Send(step.position, part)))
-        is_retry = bool(attempts) and attempts[-1].number > step.last_reviewed_attempt
+        is_retry = bool(attempts) and attempts[-1].number > step.count_reviewed("apply", part)
         if is_retry and step.tried_until and now >= step.tried_until:
             return Fail(step.position, _describe_attempt(attempts[-1]), attempts[-1].cause)
         return decision
@@ -196,10 +196,11 @@ def _decide_attempt(
 ) -> Decision:
     """Decide whether to send, wait, fail or escalate, based on a part's last attempt.
 
-    Attempts up to `step.last_reviewed_attempt` precede an operator's retry and do not count.
+    Attempts that precede an operator's retry do not count.
     """
     last_attempt = attempts[-1] if attempts else None
-    if last_attempt is None or last_attempt.number <= step.last_reviewed_attempt:
+    reviewed_count = step.count_reviewed("compensate" if isinstance(send, Undo) else "apply", send.part)
+    if last_attempt is None or last_attempt.number <= reviewed_count:
         return send
     cause = last_attempt.cause
     if cause and causes.is_fixable(cause):
@@ -211,7 +212,7 @@ def _decide_attempt(
         and not last_attempt.retryable
     ):
         return Fail(step.position, _describe_attempt(last_attempt), cause)
-    attempt_count = last_attempt.number - step.last_reviewed_attempt
+    attempt_count = last_attempt.number - reviewed_count
     if attempt_count >= step.max_attempts:
         return AskOperator(step.position, _describe_exhausted_retries(attempts, attempt_count), cause)
     if last_attempt.retry_at and now < last_attempt.retry_at:

@@ -62,4 +62,9 @@ def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: A
 
 
 def _has_unreviewed_attempts(step: Step) -> bool:
-    return step.attempts.filter(number__gt=step.last_reviewed_attempt).exists()
+    if step.reviewed_attempts is None:
+        return step.attempts.filter(number__gt=step.last_reviewed_attempt).exists()
+    return any(
+        attempt.number > step.reviewed_attempts.get(f"{attempt.kind}:{attempt.part}", 0)
+        for attempt in step.attempts.all()
+    )

@@ -132,9 +132,10 @@ def reset_for_retry(step: Step) -> None:
 
 def reset_attempt_budget(step: Step) -> None:
     """Mark the existing attempts as reviewed, so that they no longer count towards `max_attempts`."""
-    latest_attempt = step.attempts.order_by("-number").first()
-    step.last_reviewed_attempt = latest_attempt.number if latest_attempt else 0
-    step.save(update_fields=["last_reviewed_attempt"])
+    attempts = step.attempts.order_by("number").values_list("kind", "part", "number")
+    step.reviewed_attempts = {f"{kind}:{part}": number for kind, part, number in attempts}
+    step.last_reviewed_attempt = max(step.reviewed_attempts.values(), default=0)
+    step.save(update_fields=["reviewed_attempts", "last_reviewed_attempt"])
 
 
 def resume_run(rollback: Rollback) -> None:

@@ -78,6 +78,7 @@ def _snapshot_step(
         attempts=apply_attempts,
         put_back=undo_attempts,
         max_attempts=step.max_attempts,
+        reviewed_attempts=step.reviewed_attempts,
         last_reviewed_attempt=step.last_reviewed_attempt,
         can_be_put_back=bool(planned_step.spec.get("compensation")),
         compensated=step.compensated,
@@ -123,7 +124,7 @@ class StepSnapshot:
     """The scheduler's view of a step.
 
     - `parts` are applied one by one; those in `already` were already in the desired state.
-    - `last_reviewed_attempt` is the number of the latest attempt when an operator requested a retry.
+    - `reviewed_attempts` and `last_reviewed_attempt` record an operator's retry; see `count_reviewed`.
     - A step that is not `interruptible` runs to completion at the provider.
     - `turns_on` and `turns_off` name the toggle that the step switches.
     - A row count check has `to_count` until rows are counted; `uncounted` is why that failed.
@@ -141,6 +142,7 @@ class StepSnapshot:
     attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     put_back: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     max_attempts: int = 5
+    reviewed_attempts: Mapping[str, int] | None = None
     last_reviewed_attempt: int = 0
     can_be_put_back: bool = False
     compensated: bool = False
@@ -154,6 +156,12 @@ class StepSnapshot:
     to_count: bool = False
     uncounted: str = ""
     tried_until: datetime | None = None
+
+    def count_reviewed(self, kind: str, part: str) -> int:
+        """Return how many attempts to apply or compensate the part preceded an operator's last retry."""
+        if self.reviewed_attempts is None:  # never retried, or retried by a version that stored a single number
+            return self.last_reviewed_attempt
+        return self.reviewed_attempts.get(f"{kind}:{part}", 0)
 
 
 @dataclass(frozen=True)

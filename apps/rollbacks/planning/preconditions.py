@@ -124,7 +124,7 @@ def _build_finding(spec: StepSpec, check_result: CheckResult) -> dict[str, str]:
     if check_result.holds is None:
         return {"level": "warning", "text": f"{step_label} could not be checked in advance: {message}"}
     is_metric = bool(spec["check"].get("unit"))  # it may be within its threshold by the time the step runs
-    if is_metric or spec["on_failure"] in {"continue", "ask"}:
+    if is_metric or check_result.is_transient or spec["on_failure"] in {"continue", "ask"}:
         return {"level": "warning", "text": f"{step_label} currently fails: {message}"}
     raise InvalidInputError(
         f"{step_label} would fail: {message} Nothing was changed. Check the inputs, or select another playbook.",

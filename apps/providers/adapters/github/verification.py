@@ -70,7 +70,9 @@ def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, Any])
     passing_states = ("success",) if statuses else ("success", "pending")
     passed = not failures and dig(combined, "state") in passing_states
     summary = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(readings))
+    return CheckResult(
+        passed, f"Checks for {sha[:7]} on {branch}: {summary}.", tuple(readings), is_transient=not passed
+    )
 
 
 def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
@@ -93,7 +95,7 @@ def _resolve_branch_and_sha(access: ConnectionConfig, parameters: Mapping[str, A
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:
-    return CheckResult(passed, message, (("done" if passed else "failed", message),))
+    return CheckResult(passed, message, (("done" if passed else "failed", message),), is_transient=not passed)
 
 
 def _get_reading_mark(state: Any) -> str:

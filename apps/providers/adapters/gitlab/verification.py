@@ -56,7 +56,9 @@ def check_commit_status(access: ConnectionConfig, params: Mapping[str, Any]) -> 
     ]
     failures = [detail for mark, detail in readings if mark != "done"]
     detail = "; ".join(failures) or f"all {len(readings)} passed"
-    return CheckResult(not failures, f"Checks for {sha[:7]} on {branch}: {detail}.", tuple(readings))
+    return CheckResult(
+        not failures, f"Checks for {sha[:7]} on {branch}: {detail}.", tuple(readings), is_transient=bool(failures)
+    )
 
 
 def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
@@ -79,7 +81,7 @@ def _resolve_branch_and_sha(access: ConnectionConfig, params: Mapping[str, Any])
 
 
 def _build_result(passed: bool, message: str) -> CheckResult:
-    return CheckResult(passed, message, (("done" if passed else "failed", message),))
+    return CheckResult(passed, message, (("done" if passed else "failed", message),), is_transient=not passed)
 
 
 def _get_reading_state(status: Any) -> str:

@@ -57,7 +57,7 @@ def check_endpoint(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     failures = [text for state, text in redacted_readings if state == "failed"]
     path = redact(str(params["path"]).partition("?")[0], secrets)
     text = f"{path} {'; '.join(failures or [redacted_readings[0][1]])} in {response.seconds * 1000:.0f} ms."
-    return CheckResult(not failures, text, redacted_readings)
+    return CheckResult(not failures, text, redacted_readings, is_transient=bool(failures) and response.status >= 500)
 
 
 def parse_expected_headers(expected: Any) -> dict[str, str]:

@@ -100,7 +100,7 @@ def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
         ) from None
     except smtplib.SMTPResponseException as error:
         sock.close()
-        raise _classify_error(server_name, error) from None
+        raise _classify_error(access, error) from None
     except (smtplib.SMTPException, OSError) as error:
         sock.close()
         raise NotSentError(
@@ -123,12 +123,14 @@ def _start_tls(smtp: SmtpSession, server_name: str) -> None:
     smtp.ehlo()
 
 
-def _classify_error(server_name: str, error: smtplib.SMTPResponseException) -> NotSentError | AccessDeniedError:
+def _classify_error(access: ConnectionConfig, error: smtplib.SMTPResponseException) -> NotSentError | AccessDeniedError:
     """Return AccessDeniedError for a permanent failure (5xx), and NotSentError for a temporary one."""
-    message = f"{server_name} returned {error.smtp_code}: “{format_reply(error.smtp_error)}”."
+    raw_reply = error.smtp_error.decode("utf-8", "replace") if isinstance(error.smtp_error, bytes) else error.smtp_error
+    reply = format_reply(redact(raw_reply, extract_secrets(access.credentials)))  # a server may echo the password
+    message = f"{get_server_name(access)} returned {error.smtp_code}: “{reply}”."
     if isinstance(error, smtplib.SMTPAuthenticationError) and error.smtp_code >= 500:
         return AccessDeniedError(
             f"{message} Check the username and password. Many providers require an app password.",
-            cause=ErrorCause(ErrorCategory.CREDENTIALS, error.smtp_code, format_reply(error.smtp_error)),
+            cause=ErrorCause(ErrorCategory.CREDENTIALS, error.smtp_code, reply),
         )
     return AccessDeniedError(message) if error.smtp_code >= 500 else NotSentError(message)

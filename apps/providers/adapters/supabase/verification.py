@@ -84,7 +84,7 @@ def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResu
         if unhealthy
         else f"All {len(health_by_service)} services are healthy."
     )
-    return CheckResult(not unhealthy, text, lines, as_of=datetime.now(UTC))
+    return CheckResult(not unhealthy, text, lines, as_of=datetime.now(UTC), is_transient=bool(unhealthy))
 
 
 def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
