@@ -47,7 +47,7 @@ class FaultCase:
 
 CASES = [
     FaultCase("flags", "429", REJECTED, fault_options={"retry_after": "2"}),
-    FaultCase("hosting", "403", REJECTED, "failed", is_applied=False, fault_options={"times": 99}),
+    FaultCase("hosting", "422", REJECTED, "failed", is_applied=False, fault_options={"times": 99}),
     FaultCase("hosting", "500", NOT_APPLIED),
     FaultCase("cache", "reset", NOT_APPLIED),
     FaultCase("paging", "reset_after", APPLIED),

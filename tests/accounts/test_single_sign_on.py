@@ -69,7 +69,9 @@ def test_sso_revokes_credentials_set_up_through_a_copied_invite_link(rae: Person
     assert copier_browser.get("/profile/").status_code == 302
     assert copier_api.get("/api/v1/incidents").status_code == 401
     user = User.objects.get(pk=rae.user_id)
-    assert not (user.has_usable_password() or user.is_email_unverified or Authenticator.objects.exists())
+    assert not user.has_usable_password()
+    assert not user.is_email_unverified
+    assert not Authenticator.objects.exists()
 
 
 def test_authorization_request_has_state_nonce_and_pkce_but_no_secret(rae: Person, oidc_provider: Provider) -> None:

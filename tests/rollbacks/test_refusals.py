@@ -94,9 +94,9 @@ def test_refused_read_waits_for_retry_and_changes_production_once(
 def test_retry_does_not_repeat_a_findable_request_while_its_effect_is_unreadable(scenario: Scenario) -> None:
     rollback = start(scenario, STEPS_BY_PROVIDER["slack"])
     scenario.outside.inject_fault(kind="reset_after", slug="slack")  # the message is posted, the response is lost
-    scenario.run(rollback, until=lambda run: run.attempts.exists())
-    scenario.outside.inject_fault(kind="status", slug="slack", status=401, reads=True, times=999)
-    assert scenario.run(rollback).state == "needs_operator"
+    # The first search precedes the request. Later ones, which would find the message, are denied.
+    scenario.outside.inject_fault(kind="status", slug="slack", path="history", status=401, reads=True, skip=1, times=99)
+    assert get_stop(scenario.run(rollback, seconds=900)) == ("needs_operator", "credentials", 401, "reconciliation")
 
     scenario.outside.control("faults", method="DELETE")
     scenario.outside.inject_fault(kind="status", slug="slack", status=500, reads=True, times=999)

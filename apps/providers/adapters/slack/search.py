@@ -12,7 +12,14 @@ from typing import Any
 from apps.providers.adapters.slack.blocks import MESSAGE_TS_RE, USER_ID_RE, normalise_text
 from apps.providers.adapters.slack.client import MissingScopeError, call_read_method
 from rollback_portal.sdk.api_client import AccessDeniedError, Query
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, ProviderError
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    ErrorCause,
+    Observation,
+    ObservedState,
+    ProviderError,
+)
 from rollback_portal.sdk.outcomes import dig
 
 EVENT_TYPE = "rollback_portal"
@@ -39,6 +46,7 @@ class SearchResult:
     status: SearchStatus
     reason: str = ""
     ts: str = ""
+    cause: ErrorCause | None = None
 
     def as_observation(self) -> Observation:
         """Convert to an observation. An ambiguous match counts as unreadable, to prevent a duplicate post."""
@@ -47,7 +55,9 @@ class SearchResult:
         if self.status is SearchStatus.ABSENT:
             return Observation(ObservedState.OTHER, self.reason, {"message": "absent"})
         return Observation(
-            ObservedState.UNREADABLE, f"Could not determine whether the message was posted. {self.reason}"
+            ObservedState.UNREADABLE,
+            f"Could not determine whether the message was posted. {self.reason}",
+            cause=self.cause,
         )
 
 
@@ -59,7 +69,7 @@ def find_by_marker(
         messages = _iter_messages(access, resolve_channel_id(access, channel), thread, attempt.run_started_at)
         return _scan_messages(messages, attempt.marker, text)
     except ProviderError as error:
-        return SearchResult(SearchStatus.UNREADABLE, str(error))
+        return SearchResult(SearchStatus.UNREADABLE, str(error), cause=error.cause)
 
 
 def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> Any:
