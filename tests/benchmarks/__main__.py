@@ -48,6 +48,7 @@ def _run_crowd(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import crowd
 
+    # The last argument is the number of rounds.
     print(crowd.format_table(crowd.measure(stack, args.readers, 5)))
 
 

@@ -46,6 +46,7 @@ def _kill_broker(stack: BenchmarkStack) -> None:
 
 
 def _measure_once(team: Team, revision: Any, flags: Any, simulators: Simulators) -> float:
+    """Run one rollback and return the seconds from its approval's commit to the provider's first request."""
     simulators.reset()
     rollback = team.propose(revision, connections={"flags": flags})
     time.sleep(random.random())  # at any moment between two polls

@@ -86,6 +86,7 @@ def make_dbos_runner(parts: int = 1) -> Run:
 
     def run(steps: int) -> Stopwatch:
         with Stopwatch() as timer:
+            # The workflow returns 0 + 1 + … + (steps - 1), once per part.
             assert chain(steps) == parts * steps * (steps - 1) // 2
         return timer
 

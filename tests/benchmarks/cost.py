@@ -106,6 +106,7 @@ class QueryProfiler:
 
 
 def _get_current_phase() -> str:
+    """Return "module.function" for the innermost caller in apps/rollbacks, skipping the generic write helpers."""
     frame = sys._getframe(1)
     while frame is not None:
         path = frame.f_code.co_filename
@@ -116,6 +117,7 @@ def _get_current_phase() -> str:
 
 
 def _abbreviate_sql(sql: str) -> str:
+    """Shorten a statement to at most 90 characters for a Markdown table cell, omitting a SELECT's columns."""
     normalised = " ".join(sql.split())
     before, _, after = normalised.partition(" FROM ")
     return (f"SELECT … FROM {after}" if normalised.startswith("SELECT") and after else before)[:90].replace("|", "¦")
@@ -127,10 +129,12 @@ def _get_postgres_cpu_seconds() -> float:
         cursor.execute("SELECT pg_backend_pid()")
         row = cursor.fetchone()
     fields = Path(f"/proc/{row[0] if row else 0}/stat").read_text().rpartition(")")[2].split()
+    # After the command name, fields 11 and 12 are utime and stime, in clock ticks.
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _profile_call(run: Callable[[], None], rows: int) -> str:
+    """Profile `run` and return the top `rows` functions by own time and by cumulative time."""
     profile, out = cProfile.Profile(), io.StringIO()
     profile.runcall(run)
     for order in ("tottime", "cumtime"):

@@ -113,6 +113,7 @@ def measure(stack: BenchmarkStack, readers: int, rounds: int) -> FanOutMetrics:
 
 
 def _start_web_server(stack: BenchmarkStack, frame_log: Path) -> None:
+    """Start the web process with the instrumented application, which logs frame render times to `frame_log`."""
     web = children.build_web(ListenAddress("127.0.0.1", PORT, "up"), {**stack.env, "CROWD_NOTES": str(frame_log)})
     command = tuple(
         "tests.benchmarks.crowd_web:application" if ":application" in word else word for word in web.command
@@ -132,6 +133,7 @@ def _is_healthy() -> bool:
 def _publish_update(
     crowd: ReaderProcess, incident: Any, by: Any, frame_log: Path, marker: str
 ) -> tuple[float, float, list[float]]:
+    """Post an update and return (commit time, frame render time, each reader's receive time)."""
     time.sleep(SETTLE_SECONDS)  # let the web process become idle
     crowd.expect(marker)
     before = len(frame_log.read_text().splitlines())

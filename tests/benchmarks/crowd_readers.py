@@ -50,6 +50,7 @@ async def _connect_readers(port: int, path: str, count: int) -> tuple[list[Reade
 
 
 async def _wait_for_marker(readers: list[Reader]) -> list[float]:
+    """Return the time at which each reader saw its marker, omitting readers that timed out."""
     await asyncio.wait([reader.seen for reader in readers], timeout=TIMEOUT_SECONDS)
     return [reader.seen.result() for reader in readers if reader.seen.done()]
 

@@ -164,6 +164,7 @@ class Copier:
 
 
 def _create_people(organisation: Organisation, people: int) -> None:
+    """Top up the organisation to `ROLES` roles and `people` users, each new user with one or two team roles."""
     permissions = Role.objects.get(organisation=organisation, slug="on-call-engineer").permission_codes
     for number in range(Role.objects.filter(organisation=organisation).count(), ROLES):
         create_role(
@@ -183,6 +184,7 @@ def _create_people(organisation: Organisation, people: int) -> None:
 
 
 def _create_playbooks(organisation: Organisation, count: int) -> None:
+    """Top up the organisation to `count` playbooks by republishing the existing ones under numbered names."""
     templates = list(
         Playbook.objects.filter(organisation=organisation, published__isnull=False).select_related("published")
     )
@@ -262,6 +264,10 @@ def _copy_releases(copier: Copier, template: Rollback) -> None:
 
 
 def _copy_incidents(copier: Copier, template: Rollback, incidents: int) -> None:
+    """Copy the template's incident as resolved incidents, spread over three years and all environments.
+
+    Override values are SQL expressions; `k` is the copy's number and `places` lists the environments.
+    """
     timestamp_sql = TIMESTAMP_SQL.format(k="k", most=incidents)
     overrides = {
         "service_id": "service",
@@ -290,6 +296,7 @@ def _copy_incidents(copier: Copier, template: Rollback, incidents: int) -> None:
 
 
 def _insert_subscribers(copier: Copier, subscribers: int) -> None:
+    """Insert confirmed status page subscribers, five hours apart."""
     copier.cursor.execute(
         f"""INSERT INTO communications_subscription
               (id, organisation_id, address, asked_at, confirmed_at, paused_because)
@@ -300,6 +307,10 @@ def _insert_subscribers(copier: Copier, subscribers: int) -> None:
 
 
 def _copy_rollbacks(copier: Copier, template: Rollback, rollbacks: int, incidents: int) -> None:
+    """Copy the template rollback with its plan, approval requests and steps, cycling through the copied incidents.
+
+    Override values are SQL expressions; `k` is the copy's number and `pg_temp.key(id, k)` that copy's ID.
+    """
     incident_index = f"k % {incidents} + 1"
     timestamp_sql = TIMESTAMP_SQL.format(k=incident_index, most=incidents)
     source = (
@@ -336,6 +347,7 @@ def _copy_rollbacks(copier: Copier, template: Rollback, rollbacks: int, incident
     overrides = {
         **scope_columns,
         "number": "10000 + k",
+        # `before` and `newest` are the environment's two latest releases, from the `places` table.
         "target_id": "before",
         "previous_id": "newest",
         "proposed_at": timestamp_sql,

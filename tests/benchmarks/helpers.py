@@ -33,6 +33,7 @@ def wait_until(condition: Callable[[], bool], seconds: float, interval: float = 
 def percentile(samples: Sequence[float], fraction: float) -> float:
     """Return the nearest-rank percentile at `fraction` (0 to 1)."""
     ordered = sorted(samples)
+    # -(-a // b) is ceiling division.
     return ordered[max(0, -(-len(ordered) * int(fraction * 100) // 100) - 1)]
 
 

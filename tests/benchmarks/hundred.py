@@ -67,6 +67,7 @@ def summarise(team: Team, steps: int, started_at: float) -> Result:
         rows.count(),
         steps,
         states,
+        # `fence` counts lease acquisitions, so each one after the first is a takeover.
         sum(fence - 1 for fence in rows.values_list("fence", flat=True)),
         Attempt.objects.filter(organisation=team.organisation).count(),
         last_finished_at.timestamp() - started_at if last_finished_at else float("nan"),

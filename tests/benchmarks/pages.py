@@ -93,6 +93,7 @@ def measure_url(readers: Sequence[Reader], url: str) -> list[PageCost]:
     """Return the cost of a URL in each instance."""
     all_rounds = [[_request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)]
     rounds = all_rounds[WARMUP_ROUNDS:]
+    # Each reading is (seconds, query count, bytes); zip regroups the rounds by instance.
     return [
         PageCost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
         for readings in zip(*rounds, strict=True)

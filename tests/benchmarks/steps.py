@@ -38,6 +38,7 @@ def start_contestant(name: str, stack: BenchmarkStack) -> Iterator[subprocess.Po
 
 
 def _read_line(process: subprocess.Popen[str], expected: str = "") -> str:
+    """Read one line from a contestant; raise RuntimeError if it is empty or differs from `expected`."""
     assert process.stdout
     line = process.stdout.readline().strip()
     if not line or (expected and line != expected):
@@ -78,6 +79,7 @@ def measure(servers: BenchmarkStack, steps: int, rounds: int, warmup_rounds: int
 
 def p95(samples: list[float]) -> float:
     """Return the 95th percentile."""
+    # The last of the 19 cut points between 20 quantiles.
     return quantiles(samples, n=20, method="inclusive")[18] if len(samples) > 1 else samples[0]
 
 

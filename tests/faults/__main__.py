@@ -69,10 +69,11 @@ def run_command(options: argparse.Namespace) -> int:
 
 def _iter_rounds(options: argparse.Namespace, seed: int) -> Iterator[CampaignConfig]:
     """Yield the configuration of each round. The first uses `seed`, and each later round increments it."""
-    keep = Path(os.environ.get("PORTAL_CALLED_FROM", "."), options.keep).resolve() if options.keep else None
+    # A relative output directory is resolved against the caller's working directory.
+    output_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."), options.keep).resolve() if options.keep else None
     starts = range(0, options.executions, EXECUTIONS_PER_ROUND)
     for number, start in enumerate(starts):
-        folder = keep / f"round-{number + 1}" if keep and len(starts) > 1 else keep
+        folder = output_dir / f"round-{number + 1}" if output_dir and len(starts) > 1 else output_dir
         yield CampaignConfig(
             executions=min(EXECUTIONS_PER_ROUND, options.executions - start),
             seed=seed + number,

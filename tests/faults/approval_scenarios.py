@@ -50,12 +50,14 @@ def commit_fails_for_webhook_and_approval(trial: Trial) -> Evidence:
         trial.record_operation("hook", lambda: _post_webhook(trial, client), delivery="delivery-1")
         value = {"rollback": str(rollback.pk), "person": str(trial.stage.ava.pk)}
         trial.record_operation("approve", lambda: _approve_via_api(trial, client, rollback), **value)
+        # With the bug seeded, the writes run after the response; wait up to 20s for each.
         while bugs.DEFERRED_WRITES:
             bugs.DEFERRED_WRITES.pop().exception(20)
     return trial.collect_evidence()
 
 
 def _post_webhook(trial: Trial, client: Client) -> Any:
+    """Create a Vercel connection and post a correctly signed webhook to it; return the response."""
     outside = trial.stage.outside
     credentials = {**outside.describe()["vercel"]["credentials"], "webhook_secret": "only for this test"}
     account = ConnectionFactory(
@@ -76,6 +78,7 @@ def _approve_via_api(trial: Trial, client: Client, rollback: Rollback) -> Any:
 
 @contextmanager
 def _fail_commits(table: str) -> Iterator[None]:
+    """Make every transaction that inserts into `table` fail at COMMIT with a disk-full error."""
     name = f"{table}_disk_is_full"
     with connection.cursor() as cursor:
         cursor.execute(f"""
@@ -122,6 +125,7 @@ def _cast_approval(rollback: Rollback, person: Person) -> None:
 def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     """The deciding vote blocks on the voter's row lock until the approval request has expired."""
     original = approval_requests.request_approval
+    # Shorten the approval request's lifetime to 2.5 seconds.
     with replace_attribute(
         approval_requests, "request_approval", lambda **kwargs: original(**{**kwargs, "expires_minutes": 2.5 / 60})
     ):
@@ -138,6 +142,7 @@ def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
             connections.close_all()
 
     thread = threading.Thread(target=cast_last_vote)
+    # Hold the voter's row lock until just after the request expires.
     with transaction.atomic():
         Person.objects.select_for_update(no_key=True).get(pk=trial.stage.cleo.pk)
         thread.start()
@@ -161,12 +166,14 @@ def step_approver_has_not_voted(trial: Trial) -> Evidence:
     """The next step requires the technical lead's approval, which never comes."""
     PersonFactory(organisation=trial.stage.organisation, roles=["technical-lead"])
     rollback = trial.start_rollback(CHAT_STEP.replace("name:", "approvals: {all_of: [technical-lead]}, name:"))
+    # agreement == "asked": the step is waiting for its approval.
     trial.stage.run(rollback, until=lambda run: run.state == "succeeded" or run.steps.get().agreement == "asked")
     return trial.collect_evidence()
 
 
 @contextmanager
 def _lose_commit_acknowledgement() -> Iterator[None]:
+    """Make every commit succeed in the database and then raise a connection error in the client."""
     wrapper = type(connections["default"])
     commit = wrapper._commit
 

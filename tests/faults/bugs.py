@@ -80,6 +80,7 @@ def seed_from_environment() -> None:
 
 
 def register_bug(number: int, name: str, *caught_by: str, process: Any = (), database: Any = ()) -> None:
+    """Add a bug to `BUGS`; `caught_by` names the invariant checks (such as "V10") that must detect it."""
     BUGS[name] = Bug(number, name, frozenset(caught_by), tuple(process), tuple(database))
 
 
@@ -94,6 +95,7 @@ def wrap_attribute(owner: Any, name: str, wrap: Callable[[Callable[..., Any]], C
 
 
 def _acquire_without_fence_increment(rollback_id: UUID) -> lease.Lease | None:
+    """Acquire a lease without incrementing the fencing token, so that a stale worker can still write."""
     with connection.cursor() as cursor:
         cursor.execute(
             """UPDATE rollbacks_rollback SET lease_owner = %s, lease_epoch = %s,
@@ -109,11 +111,16 @@ def _acquire_without_fence_increment(rollback_id: UUID) -> lease.Lease | None:
                 sorted(ACTIVE_STATES),
             ],
         )
-        row = cursor.fetchone()
-    return lease.Lease(rollback_id, row[0], row[1], lease.get_owner_id()) if row else None
+        organisation_and_fence = cursor.fetchone()
+    return (
+        lease.Lease(rollback_id, organisation_and_fence[0], organisation_and_fence[1], lease.get_owner_id())
+        if organisation_and_fence
+        else None
+    )
 
 
 def _write_unconditionally(leased_run: LeasedRun, action: Callable[..., Any], **_: Any) -> Any:
+    """Replace `LeasedRun.write` with a version that ignores its keyword conditions."""
     with leased_run.fenced() as run:
         return action(run)
 
@@ -168,6 +175,8 @@ register_bug(
 
 
 def _call_before_commit(attempt_once: Callable[..., None]) -> Callable[..., None]:
+    """Wrap an attempt in one transaction, so that its request is sent before its intent commits."""
+
     def wrapper(*args: Any, **kwargs: Any) -> None:
         with transaction.atomic():
             attempt_once(*args, **kwargs)
@@ -182,6 +191,8 @@ DEFERRED_WRITES: list[Future[Any]] = []
 
 
 def _respond_before_commit(action: Callable[..., Any], answer: Any = True) -> Callable[..., Any]:
+    """Wrap `action` so that it returns `answer` immediately and does its work on a background thread."""
+
     def run_deferred(*args: Any, **kwargs: Any) -> None:
         try:
             action(*args, **kwargs)
@@ -236,6 +247,8 @@ register_bug(
 
 
 def _add_http_retries(exchange: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap an HTTP call so that it silently retries up to three times on a transport error."""
+
     def wrapper(*args: Any) -> Any:
         for _ in range(3):
             try:
@@ -255,6 +268,7 @@ register_bug(
 def _trust_first_observation(
     judge: Callable[..., reconciler.ReconcileVerdict],
 ) -> Callable[..., reconciler.ReconcileVerdict]:
+    """Wrap `judge` so that an undecided verdict (no state) is treated as “not applied”."""
     return lambda *args: judge(*args) if judge(*args).state else _assume_not_applied()
 
 
@@ -264,6 +278,7 @@ register_bug(
 
 
 def _write_after_commit(event: Any, *, last: bool) -> None:
+    """Save an audit event after the commit instead of in the transaction that it describes."""
     transaction.on_commit(lambda: event.save(force_insert=True))
 
 
@@ -277,11 +292,14 @@ register_bug(
 
 
 def _assume_rolled_back(*_: Any) -> None:
+    """Treat a failed COMMIT as rolled back without checking whether it succeeded."""
     connection.close()
     raise attempts.RunStateChangedError
 
 
 def _refuse_on_error(vote: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap `vote` so that any database error is reported as a definite failure, even if the vote committed."""
+
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         try:
             return vote(*args, **kwargs)

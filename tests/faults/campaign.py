@@ -108,6 +108,7 @@ def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> Campaign
         ]
         if config.restore:
             _check_restore(rig, clients, tally, verdict)
+    # F2 faults are failpoint hits; count them by name.
     failpoints = Counter(fault.what for fault in tally.faults if fault.kind == "F2")
     production_count = tally.executions - scaled_count if rig.production_from else 0
     return CampaignResult(config, tally, verdict, time.monotonic() - started_at, failpoints, production_count)
@@ -166,6 +167,7 @@ def _run_with_faults(
 
 
 def _run_slot(context: CampaignContext, slot: Slot, tickets: TicketQueue) -> None:
+    """Run queued executions in one environment, requeuing any that could not start or raised an exception."""
     while ticket := tickets.take():
         try:
             if Execution(context, slot, ticket).run():
@@ -225,6 +227,7 @@ def kill_and_judge(rig: Rig, tally: Tally, *, keep_evidence: bool = False) -> di
     witness = rig.folder / "witness"
     witness.mkdir(exist_ok=True)
     (witness / "outside.json").write_text(json.dumps({"vercel": rig.simulators.state("vercel")}))
+    # Timeouts that the checker needs in order to judge request timing.
     clocks = {"call_seconds": float(SCALED_TIMINGS["ENGINE_CALL_SECONDS"])}
     if rig.production_from is not None:
         clocks["production_from"] = rig.production_from

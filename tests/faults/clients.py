@@ -71,11 +71,13 @@ class Clients:
         return self._request_with_retries("GET", user, path, None)
 
     def _request_with_retries(self, method: str, user: User, path: str, body: dict[str, Any] | None) -> ClientResponse:
+        """Retry transient failures until the timeout; the outcome is "ok", "fail" or "info" (indeterminate)."""
         started_at = new_key_at = time.monotonic()
         response_body: Any = None
         key, deadline, attempts = "", started_at + self.patience, 0
         while True:
             attempts += 1
+            # Use a new idempotency key at first, after a "busy" error, or when the old key is stuck in flight.
             if (
                 not key
                 or _get_error_code(response_body) == "busy"
@@ -96,6 +98,7 @@ class Clients:
             time.sleep(PAUSE_SECONDS * min(attempts, 10))
 
     def _request_once(self, method: str, path: str, user: User, body: Any, key: str) -> tuple[int, Any]:
+        """Send one request and return (status, JSON body); the status is 0 if the connection failed."""
         connection = self._get_connection()
         headers = {"Authorization": f"Bearer {user.token}", "Accept": "application/json"}
         if key:

@@ -102,6 +102,7 @@ def read_journal(directory: Path) -> list[dict[str, Any]]:
 
 
 def parse_entry(raw_entry: Mapping[str, Any]) -> JournalEntry:
+    """Build a `JournalEntry` from a simulator's raw entry, ignoring unknown keys and defaulting null values."""
     fields = {name: raw_entry[name] for name in JournalEntry.__dataclass_fields__ if name in raw_entry}
     return JournalEntry(**{**fields, "effects": tuple(raw_entry["effects"] or ()), "ending": raw_entry["ending"] or ""})
 
@@ -141,10 +142,12 @@ def _build_rollback(row: Mapping[str, Any]) -> Rollback:
 
 
 def _build_step(row: Mapping[str, Any]) -> Step:
+    """Build a `Step`; `already` lists the parts that were in the target state before the step ran."""
     return Step(**_extract_fields(row, Step, already=tuple(_parse_json(row["baseline"]).get("already", ()))))
 
 
 def _build_attempt(row: Mapping[str, Any]) -> Attempt:
+    """Build an `Attempt`; "written" is the ID of the last transaction that wrote the row."""
     return Attempt(**_extract_fields(row, Attempt, transaction=row["written"], late=tuple(row["late"])))
 
 
@@ -153,6 +156,7 @@ def _build_notice(row: Mapping[str, Any]) -> Notice:
 
 
 def _read_approval_requests() -> Iterator[ApprovalRequest]:
+    """Yield every approval request with its votes and approver slots (stored as "question" and "seat")."""
     votes: dict[str, list[Vote]] = {}
     for row in _fetch_rows("SELECT * FROM approvals_vote ORDER BY cast_at"):
         votes.setdefault(str(row["question_id"]), []).append(Vote(**_extract_fields(row, Vote)))
@@ -167,6 +171,7 @@ def _read_approval_requests() -> Iterator[ApprovalRequest]:
 
 
 def _read_events() -> list[Event]:
+    """Read the audit log, using real commit times if Postgres tracks them and `recorded_at` otherwise."""
     has_commit_timestamps = _fetch_rows("SHOW track_commit_timestamp")[0]["track_commit_timestamp"] == "on"
     rows = _fetch_rows(
         f"SELECT *, {COMMITTED_AT_SQL if has_commit_timestamps else 'recorded_at'} AS committed FROM "
@@ -214,11 +219,13 @@ def _read_freezes(events: Sequence[Event]) -> list[Freeze]:
 
 
 def _read_log_line_numbers() -> dict[str, list[int]]:
+    """Return each rollback's log line numbers in ascending order."""
     rows = _fetch_rows("SELECT rollback_id, array_agg(number ORDER BY number) AS n FROM rollbacks_logline GROUP BY 1")
     return {str(row["rollback_id"]): row["n"] for row in rows}
 
 
 def _find_leaks_in_files(paths: Iterable[Path], secrets: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield ("file:line", secret name) for each log line that contains a secret."""
     for path in paths if secrets else ():
         with path.open(errors="replace") as lines:
             for number, line in enumerate(lines, start=1):
@@ -238,6 +245,7 @@ def _find_leaks_in_database(secrets: Mapping[str, str]) -> Iterator[tuple[str, s
             match_counts = _fetch_rows(
                 f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {row_text}) > 0', [secret]
             )
+            # bytea columns are hex-encoded when cast to text.
             hex_secret = secret.encode().hex()
             match_counts += _fetch_rows(
                 f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {row_text}) > 0', [hex_secret]

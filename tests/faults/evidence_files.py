@@ -32,6 +32,7 @@ def read_viewer_sessions(path: Path) -> Iterator[ViewerSession]:
     """Read the events each viewer received, omitting viewers that did not disconnect cleanly."""
     events_by_viewer: dict[str, list[ReceivedEvent]] = {}
     for row in _read_jsonl(path):
+        # "left" is the time at which the viewer disconnected.
         if "left" in row:
             yield ViewerSession(
                 row["viewer"], row["incident"], row["left"], tuple(events_by_viewer.get(row["viewer"], ()))

@@ -78,10 +78,12 @@ class Execution:
     def _choose_playbook(self) -> tuple[str, list[str]]:
         """Choose a playbook that fits the providers' current state, and the versions that are not live."""
         simulators, name = self.context.rig.simulators, self.slot.name
+        # On every eighth execution, prune old simulator data.
         if self.number % 8 == 0:
             simulators.run_action("slack", "tidy", organisation=name, keep=RETAINED_MESSAGES)
             simulators.run_action("pagerduty", "tidy", organisation=name, keep=RETAINED_MESSAGES)
             simulators.run_action("launchdarkly", "tidy", organisation=name, keep=RETAINED_FLAG_CHANGES)
+        # The simulators' "look" action returns their current state.
         live = simulators.run_action("vercel", "look", project=f"prj_{name}")["live"]
         flags = simulators.run_action("launchdarkly", "look", organisation=name)
         applicable = playbooks.WHEN_ON if any(flags[flag] for flag in playbooks.FLAGS) else playbooks.WHEN_OFF
@@ -107,6 +109,7 @@ class Execution:
 
     def _approve(self, proposal: dict[str, Any]) -> bool:
         """Cast both approvals, sometimes concurrently or while killing web. Return whether the run started."""
+        # The crowd is a large group of extra approvers, used for concurrent voting.
         crowd = self.context.rig.crowd
         if crowd and self.slot.organisation == "acme" and self.rng.random() < 0.02 and not self.context.quiet.is_set():
             self._vote_concurrently(proposal, crowd)
@@ -190,6 +193,7 @@ class Execution:
             self.context.tally.record_fault("F12", f"production of {self.slot.name} moved", affected=[self.rollback])
 
     def _post_after_delay(self, f: str, verb: str, max_delay: float) -> ClientResponse:
+        """After a random delay, POST to the run's `verb` endpoint as operation `f`; one time in ten, also kill web."""
         time.sleep(self.rng.uniform(0, max_delay))  # think time
         if self.rng.random() < 0.1:
             threading.Timer(self.rng.uniform(0, 0.05), self._kill_web, [f]).start()
@@ -201,6 +205,7 @@ class Execution:
         self._post_after_delay("resume", "resume", 1.5)
 
     def _freeze_and_lift(self) -> None:
+        """Freeze this slot's environment briefly, verify that the freeze is listed, then lift it."""
         started_at = time.time()
         body = {"stops": "rollbacks", "scope": "environment", "service": self.slot.name, "environment": "production"}
         time.sleep(self.rng.uniform(0, 1.0))
@@ -249,6 +254,7 @@ class Execution:
         """Wait for the run to end: resume pauses, vote on steps, and retry or cancel when an operator is needed."""
         within = PRODUCTION_WAIT_SECONDS if self.context.rig.production_from else WAIT_SECONDS
         until, tries, ignored_request = time.monotonic() + within, 0, ""
+        # `asks` is the ID of the step approval request that the run is waiting for, or an empty string.
         while True:
             run_state = self.context.watch.wait(
                 self.rollback,
@@ -278,6 +284,7 @@ class Execution:
             )
 
     def _retry_or_cancel(self, already_retried: bool) -> None:
+        """Act as the operator: half the time retry the first unfinished step (once only), otherwise cancel the run."""
         if not already_retried and self.rng.random() < 0.5:
             response = self.context.clients.get(self.people["commander"], f"/rollbacks/{self.rollback}")
             steps = response.body["steps"] if response.type == "ok" else []
@@ -289,6 +296,7 @@ class Execution:
         self._post_as("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation", {"reason": "Giving up"})
 
     def _count_provider_faults(self) -> None:
+        """Remove this slot's provider faults and record those that fired: F11 for stale reads, F10 for the rest."""
         for fault in provider_faults.remove_faults(self.context.rig, self.slot):
             if fault["hits"]:
                 kind = "F11" if fault["kind"] == "stale" else "F10"
@@ -296,5 +304,6 @@ class Execution:
                 self.context.tally.record_fault(kind, description, times=fault["hits"], affected=[self.rollback])
 
     def _post_as(self, f: str, role: str, path: str, body: dict[str, Any], **value: Any) -> ClientResponse:
+        """POST as the user with `role`, recording it in the history as operation `f`."""
         details = {"rollback": self.rollback, **value} if self.rollback else value
         return self.context.clients.post(f, self.people[role], path, body, **details)

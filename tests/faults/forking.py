@@ -116,6 +116,7 @@ class Zygote:
         return return_value
 
     def _listen(self) -> None:
+        """Read the zygote's ready, forked and exited messages; when it closes, mark every child as exited."""
         assert self._process.stdout is not None
         for line in self._process.stdout:
             message = json.loads(line)

@@ -41,6 +41,7 @@ class HintPublisher:
         return sum(self._send(task, []) for task in PERIODIC_TASKS * 2)
 
     def _send(self, task: str, arguments: list[object]) -> int:
+        """Publish a task and return the number of messages sent: 1, or 0 if the broker is down."""
         try:
             self.app.send_task(task, args=arguments, queue="rollback", retry=False)
         except (OperationalError, OSError):

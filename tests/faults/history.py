@@ -35,6 +35,7 @@ class History:
         self._write(f"{self.proc}-{next(self._numbers)}", "info", f, value)
 
     def _write(self, op: str, type_: str, f: str, value: dict[str, Any]) -> None:
+        """Append one event; `op` is the operation's ID and `f` its name, as in Jepsen histories."""
         line = {
             "proc": self.proc,
             "op": op,

@@ -41,15 +41,18 @@ class Injector:
     def tick(self, *, quiet: bool = False) -> None:
         """Restart dead processes, heal due faults and, unless `quiet`, inject the next fault if it is due."""
         self._restart_dead_processes(quiet)
+        # `_healing` is a heap of (due time, tie-breaker, heal callback).
         while self._healing and self._healing[0][0] <= time.monotonic():
             heapq.heappop(self._healing)[2]()
         if not quiet and self.per_second and time.monotonic() >= self._next_at:
             self._next_at = time.monotonic() + self.rng.expovariate(self.per_second)
+            # Choose a weighted random action and run it.
             self.rng.choices(list(ACTION_WEIGHTS), list(ACTION_WEIGHTS.values()))[0](self)
 
     def heal_all(self) -> None:
         """Heal all active faults immediately and restart the workers."""
         while self._healing:
+            # Each entry is (due time, tie-breaker, heal callback).
             heapq.heappop(self._healing)[2]()
         for link in (*PG_LINKS, "broker", "provider", VIEWERS):
             self.rig.links.heal(link)
@@ -98,6 +101,7 @@ class Injector:
         return self.watch.list_leased_by({self.rig.children[name].pid for name in names})
 
     def _restart_dead_processes(self, quiet: bool) -> None:
+        """Restart exited processes, record failpoint crashes and, unless `quiet`, often arm a new worker failpoint."""
         for name in (*WORKERS, "web"):
             child = self.rig.children[name]
             if child.alive or name in self.busy:

@@ -80,6 +80,7 @@ def judge(
         ),
         "viewers": len(evidence.viewings),
         "shown": sum(len(viewing.received_events) for viewing in evidence.viewings),
+        # The total number of stream connections, including reconnections.
         "lines": sum(
             viewing.received_events[-1].connection for viewing in evidence.viewings if viewing.received_events
         ),
@@ -113,6 +114,7 @@ def list_recovery_times(evidence: Evidence, faults: list[dict[str, Any]]) -> lis
                 event for event in evidence.events_of.get(rollback, []) if event.recorded_at <= fault["healed"]
             ]
             finished = any(event.kind in FINAL_EVENT_KINDS for event in earlier_events)
+            # Skip runs that had already finished or were waiting for a user when the fault healed.
             if (
                 later_events
                 and not finished
@@ -127,6 +129,7 @@ def count_multi_fault_runs(evidence: Evidence, faults: list[dict[str, Any]]) -> 
     spans = {key: _get_lifetime(evidence, key) for key in evidence.rollbacks}
     counts = dict.fromkeys(spans, 0)
     for fault in faults:
+        # A fault that lists no runs counts for every run that overlapped it in time.
         affected = fault["affected"] or [
             key
             for key, (started_at, ended_at) in spans.items()
@@ -139,6 +142,7 @@ def count_multi_fault_runs(evidence: Evidence, faults: list[dict[str, Any]]) -> 
 
 
 def _get_lifetime(evidence: Evidence, key: str) -> tuple[float, float]:
+    """Return the times of the run's first and last audit events, or zeros if it has none."""
     events = evidence.events_of.get(key, [])
     return (events[0].recorded_at, events[-1].recorded_at) if events else (0.0, 0.0)
 

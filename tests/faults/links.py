@@ -53,6 +53,7 @@ class Link:
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Proxy one connection until either side closes it."""
         try:
+            # `to` is ["unix", path] or ["tcp", host, port].
             if self.to[0] == "unix":
                 upstream = await asyncio.open_unix_connection(self.to[1])
             else:
@@ -95,9 +96,11 @@ class ProxyConnection:
         _reset_connection(self.up_writer)
 
     async def _pump(self, direction: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Copy data in one direction ("up" is towards the server), applying the link's current faults."""
         link, flows = self.link, self.link.flows[direction]
         with contextlib.suppress(OSError):
             while chunk := await reader.read(CHUNK_BYTES):
+                # Capture the Postgres backend's PID from its BackendKeyData message.
                 if not self.backend and direction == "down" and (offset := chunk.find(BACKEND_KEY)) >= 0:
                     self.backend = struct.unpack("!I", chunk[offset + 5 : offset + 9])[0]
                 if link.latency:
@@ -119,7 +122,10 @@ class ProxyConnection:
                 await writer.drain()
 
     async def _intercept_commit(self, mode: str, chunk: bytes) -> bool:
-        """Apply a COMMIT fault and return whether the connection was reset."""
+        """Apply a COMMIT fault and return whether the connection was reset.
+
+        "cut" drops the response; "end-first" and "end" terminate the backend before and after forwarding the COMMIT.
+        """
         self.link.commits_met += 1
         if mode == "end-first" and self.backend:
             os.kill(self.backend, signal.SIGTERM)
@@ -136,6 +142,7 @@ class ProxyConnection:
 
 
 def _reset_connection(writer: asyncio.StreamWriter) -> None:
+    """Abort the connection with a TCP RST (SO_LINGER with a zero timeout) instead of closing it cleanly."""
     sock = writer.get_extra_info("socket")
     if sock is not None:
         with contextlib.suppress(OSError):

@@ -24,10 +24,12 @@ Mutation = Callable[[Evidence], Evidence]
 
 
 def change_run(**changes: Any) -> Mutation:
+    """Return a mutation that replaces the sample run with one that has these field values."""
     return lambda evidence: replace(evidence, rollbacks={RUN: build_rollback(**changes)})
 
 
 def change_attempt(number: int, **changes: Any) -> Mutation:
+    """Return a mutation that changes fields of the sample attempt with this number."""
     name = f"attempt-{number}"
     return lambda evidence: replace(
         evidence, attempts={**evidence.attempts, name: replace(evidence.attempts[name], **changes)}
@@ -53,6 +55,7 @@ def change_evidence(**changes: Any) -> Mutation:
 
 
 def change_approval_request(**changes: Any) -> Mutation:
+    """Return a mutation that changes fields of the sample approval request (stored in `questions`)."""
     return change_evidence(questions={"question-1": build_approval_request(**changes)})
 
 
@@ -74,12 +77,13 @@ def compose(*mutations: Mutation) -> Mutation:
 
 
 def add_events(*lines: tuple[float, str, dict[str, Any]]) -> Mutation:
-    """Add events to the audit log."""
+    """Add events to the audit log, each given as (seconds after the start, kind, details)."""
     return lambda evidence: replace_events(evidence, sorted([*EVENT_SPECS, *lines], key=lambda line: line[0]))
 
 
 def remove_event(kind: str, position: int) -> Mutation:
     """Remove an event from the audit log."""
+    # Each event spec is (seconds after the start, kind, details).
     remaining = [line for line in EVENT_SPECS if (line[1], line[2].get("position")) != (kind, position)]
     return lambda evidence: replace_events(evidence, remaining)
 
@@ -100,7 +104,7 @@ def add_freeze(frozen_at: float, lifted: float | None = None, **changes: Any) ->
 
 
 def set_operation(type_: str, f: str, **value: Any) -> Mutation:
-    """Set the client history to one completed operation."""
+    """Set the client history to one operation, with outcome `type_` (ok, fail or info) and name `f`."""
     return change_evidence(
         operations=[Operation(proc="client", op="op-1", type=type_, f=f, value=value, mono=0.0, wall=T)]
     )
@@ -122,6 +126,7 @@ CANCELLATION_EVENT = (12.5, "rollback.cancellation_asked", {})
 
 
 def add_notice(state: str = "delivered", due: float | None = None) -> Mutation:
+    """Return a mutation that adds one notification in this state; `due` is its next attempt's Unix time."""
     return change_evidence(
         notices={
             "notice-1": Notice(id="notice-1", reason="approval needed", state=state, attempts=1, next_attempt_at=due)
@@ -131,6 +136,7 @@ def add_notice(state: str = "delivered", due: float | None = None) -> Mutation:
 
 def build_notice_post(number: int, **changes: Any) -> Any:
     """Return a chat request that carries the notice's marker."""
+    # The attempt ID matches no attempt, and the request arrives 20 + `number` seconds after the start.
     return build_entry(number, f"elsewhere-{number}", 20 + number, body=NOTICE_POST_BODY, **changes)
 
 

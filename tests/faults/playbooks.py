@@ -55,6 +55,7 @@ def build_all() -> dict[str, str]:
 
 def has_class_d(slug: str) -> bool:
     """Whether a playbook has a step that must never be repeated."""
+    # "raw" is the plain HTTP request, the only step in idempotency class D.
     return "raw" in _PLAYBOOKS[slug]
 
 

@@ -49,6 +49,7 @@ def remove_faults(rig: Rig, slot: Slot) -> list[dict[str, Any]]:
 
 
 def _build_write_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
+    """Return a random fault for mutating requests; `mark` restricts it to this slot's requests."""
     slug = rng.choice(PROVIDERS)
     kind = rng.choices(list(WRITE_FAULT_WEIGHTS), list(WRITE_FAULT_WEIGHTS.values()))[0]
     fault = {"kind": kind, "slug": slug, "mark": MARKS.get(slug, "{slot}").replace("{slot}", slot.name)}
@@ -63,13 +64,17 @@ def _build_write_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
         fault["seconds"] = round(rng.uniform(0.3, 1.0 + 0.4 * SETTLE_SECONDS[slug]), 2)
     if kind == "drip":
         fault["seconds"] = 0.05
+    # One time in five the fault fires twice; one time in five it skips the first matching request.
     return fault | {"times": rng.choices((1, 2), (8, 2))[0], "skip": rng.choices((0, 1), (8, 2))[0]}
 
 
 def _build_read_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
+    """Return a random fault for one to four of this slot's read requests."""
     kind = rng.choices(list(READ_FAULT_WEIGHTS), list(READ_FAULT_WEIGHTS.values()))[0]
+    # The slice leaves out the generic "http" provider.
     fault: dict[str, Any] = {"kind": kind, "slug": rng.choice(PROVIDERS[:4]), "mark": slot.name, "reads": True}
     if kind == "status":
+        # The slice leaves out 429, so only server errors remain.
         fault["status"] = rng.choice(ERROR_STATUSES[1:])
     if kind == "hang_before":
         fault["seconds"] = round(rng.uniform(0.3, 2.0), 2)
@@ -77,6 +82,7 @@ def _build_read_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
 
 
 def _build_stale_fault(rng: random.Random, slot: Slot) -> dict[str, Any]:
+    """Return a fault that serves this slot outdated state for less than the provider's settle time."""
     slug = rng.choice(("vercel", "launchdarkly", "slack", "pagerduty"))
     return {
         "kind": "stale",

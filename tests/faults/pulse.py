@@ -27,12 +27,13 @@ class LivenessProbe(BackgroundThread):
 
     def work(self) -> None:
         """Poll, and kill the web process if it hangs."""
-        pid, answered_at = 0, 0.0
+        pid, last_healthy_at = 0, 0.0
         while not self.stopping.wait(min(INTERVAL_SECONDS, self.patience / 4)):
             web = self.rig.children["web"]
+            # Reset the timer if the process is new, dead or responding; `patience` is the hang timeout in seconds.
             if web.pid != pid or not web.alive or self._is_responding():
-                pid, answered_at = web.pid, time.monotonic()
-            elif time.monotonic() - answered_at > self.patience:
+                pid, last_healthy_at = web.pid, time.monotonic()
+            elif time.monotonic() - last_healthy_at > self.patience:
                 self.hangs.append(f"Web process {pid} was running but did not respond for {self.patience:g}s.")
                 web.signal(signal.SIGABRT)  # dumps all thread stacks to its log
                 web.exited.wait(STACK_DUMP_SECONDS)

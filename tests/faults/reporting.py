@@ -53,6 +53,7 @@ def format_report(outcome: CampaignResult) -> Iterator[str]:
 
 
 def _format_recovery_times(name: str, seconds: list[float]) -> Iterator[str]:
+    """Yield one line with p50, p99 and the maximum of `seconds`, which must be sorted; nothing if it is empty."""
     if seconds:
         p50, p99, worst = (seconds[int((len(seconds) - 1) * share)] for share in (0.5, 0.99, 1.0))
         yield f"{name}, {len(seconds)} samples: p50 {p50:.2f}s, p99 {p99:.2f}s, max {worst:.2f}s"

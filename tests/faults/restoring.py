@@ -53,14 +53,14 @@ def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
     rig.wait_for_web()
     rollback = _create_approved_run(rig, clients, rig.slots[0])
     rig.kill("web")
-    before = _get_last_request_id(rig)
+    last_id_before_run = _get_last_request_id(rig)
     backup = rig.databases.create_backup()
     for name in WORKERS:
         rig.start(name)
     final_state = _wait_for(lambda: _get_final_state(rig, rollback))
     _wait_for(lambda: _is_anchored(rig, rollback))
     _kill_workers(rig)
-    sent, last_request_id = _count_requests_after(rig, before), _get_last_request_id(rig)
+    sent, last_request_id = _count_requests_after(rig, last_id_before_run), _get_last_request_id(rig)
     rig.databases.restore_backup(backup)
     for name in WORKERS:
         rig.start(name)
@@ -90,6 +90,7 @@ def _create_approved_run(rig: Rig, clients: Clients, slot: Slot) -> str:
     assert response.type == "ok", response
     rollback = str(response.body["id"])
     vote = {"decision": "approve", "plan_hash": response.body["plan_hash"]}
+    # "success" is the client success lead.
     for role in ("founder", "success"):
         clients.post("approve", people[role], f"/rollbacks/{rollback}/approvals", vote, rollback=rollback)
     return rollback
@@ -108,6 +109,7 @@ def _get_final_state(rig: Rig, rollback: str) -> str:
 
 
 def _is_anchored(rig: Rig, rollback: str) -> bool:
+    """Return whether the anchor file covers the run's latest audit event."""
     with rig.connect_database() as connection:
         organisation, latest_seq = connection.execute(LATEST_EVENT_SQL, [rollback]).fetchall()[0]
     anchors = read_anchors(rig.folder / "data" / "anchors" / ANCHOR_FILE_NAME)
@@ -127,6 +129,7 @@ def _count_requests_after(rig: Rig, after: int) -> int:
 
 
 def _wait_for(condition: Callable[[], Any]) -> Any:
+    """Poll until `condition` returns a truthy value and return it; raise TimeoutError otherwise."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while time.monotonic() < deadline:
         try:

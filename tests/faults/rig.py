@@ -225,11 +225,13 @@ def _register_slots(rig: Rig, count: int) -> list[dict[str, Any]]:
     rig.simulators.update_settings("http", create_unknown=True)
     slots = []
     for number in range(count):
+        # Two-letter suffixes: slotaa, slotab, and so on.
         name = f"slot{string.ascii_lowercase[number // 26]}{string.ascii_lowercase[number % 26]}"
         params = {
             "versions": list(VERSIONS),
             "flags": {**dict.fromkeys(playbooks.FLAGS, True), playbooks.SHIELD: False},
         }
+        # The simulators' "join" action creates the slot's account at each provider.
         joined = {
             provider: rig.simulators.run_action(provider, "join", organisation=name, **params)
             for provider in (*playbooks.CONNECTIONS.values(), "site")

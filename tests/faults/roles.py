@@ -42,6 +42,7 @@ def preload_modules() -> None:
 def set_parent_death_signal() -> None:
     """Ask the kernel to kill this process when the zygote ends (Linux only)."""
     if sys.platform == "linux":
+        # 1 is PR_SET_PDEATHSIG.
         ctypes.CDLL(None).prctl(1, int(signal.SIGKILL), 0, 0, 0)
 
 

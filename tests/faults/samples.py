@@ -53,7 +53,9 @@ def build_valid_evidence() -> Evidence:
         journal=[build_entry(1, "attempt-1", 11.1), build_entry(2, "attempt-2", 13.1)],
         states={"vercel": {"projects": {"prj": {"aliases": {"www": {"deployment": "dpl_old"}}}}}},
         rollbacks={RUN: build_rollback()},
+        # Arguments: step position, and seconds after the start at which the step finished.
         steps=[build_step(1, 12), build_step(2, 14)],
+        # Arguments: step position, intent time in seconds, and the transaction of its "attempt_ended" event.
         attempts={"attempt-1": build_attempt(1, 11, 4), "attempt-2": build_attempt(2, 13, 7)},
         questions={"question-1": build_approval_request()},
         events=events,
@@ -63,6 +65,7 @@ def build_valid_evidence() -> Evidence:
 
 
 def build_rollback(**changes: Any) -> Rollback:
+    """Return the sample run, which succeeded, with `changes` applied. Times are offsets from the start, `T`."""
     default = Rollback(
         id=RUN,
         organisation=ORGANISATION,
@@ -158,13 +161,15 @@ def build_attempt(position: int, intended: float, transaction: int, **changes: A
 
 def build_entry(number: int, attempt: str, received: float, **changes: Any) -> JournalEntry:
     """Return a request that took effect: odd numbers are messages, even ones move production."""
-    message = number % 2 == 1
-    effect = {"kind": "post", "ts": str(number)} if message else {"kind": "rollback", "to": "dpl_old", "was": "dpl_new"}
-    path = "/api/chat.postMessage" if message else "/v1/projects/prj/rollback/dpl_old"
+    is_message = number % 2 == 1
+    effect = (
+        {"kind": "post", "ts": str(number)} if is_message else {"kind": "rollback", "to": "dpl_old", "was": "dpl_new"}
+    )
+    path = "/api/chat.postMessage" if is_message else "/v1/projects/prj/rollback/dpl_old"
     timestamp = T + received
     default = JournalEntry(
         id=number,
-        slug="slack" if message else "vercel",
+        slug="slack" if is_message else "vercel",
         method="POST",
         path=path,
         digest=f"digest-{number}",

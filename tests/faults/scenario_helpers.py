@@ -79,6 +79,7 @@ class Trial:
         return outcome
 
     def collect_evidence(self, **limits: float) -> Evidence:
+        """Return the checker's evidence for this scenario; `limits` overrides the default time limits."""
         outside = self.stage.outside
         states = {slug: outside.state(slug) for slug in ("vercel", "launchdarkly")}
         journal = fetch_journal(outside)

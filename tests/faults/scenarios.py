@@ -63,6 +63,7 @@ def stalled_worker_resumes_after_takeover(trial: Trial) -> Evidence:
 def one_lease_in_two_threads(trial: Trial) -> Evidence:
     """Two threads share one lease, observe simultaneously and both try to send."""
     rollback = trial.start_rollback(CHAT_STEP)
+    # Rate-limit the first attempt, so that the step is due for a retry.
     trial.stage.outside.inject_fault("status", slug="slack", path="postMessage", status=429)
     trial.stage.run(rollback, until=lambda run: run.attempts.exists())
     wait_until_due(rollback)
@@ -72,6 +73,7 @@ def one_lease_in_two_threads(trial: Trial) -> Evidence:
 
     def synchronise(name: str) -> None:
         original(name)
+        # Hold each thread after it has observed the provider until both have done so.
         if name == "observed":
             barrier.wait(5)
 
@@ -96,6 +98,7 @@ def one_lease_in_two_threads(trial: Trial) -> Evidence:
 def second_success_is_recorded(trial: Trial) -> Evidence:
     """A worker records a second success for a completed part without sending anything."""
     rollback = trial.start_rollback(TWO_FLAGS)
+    # Rate-limit the second flag, so that the run stays active after the first flag is done.
     trial.stage.outside.inject_fault("status", slug="launchdarkly", path="share-signing-v2", status=429, retry_after=1)
     trial.stage.run(rollback, until=lambda run: run.attempts.filter(state="rejected").exists())
     lease = leases.acquire(rollback.pk)
@@ -125,6 +128,7 @@ def second_success_is_recorded(trial: Trial) -> Evidence:
 
 
 def _finish_attempt(lease: leases.Lease, attempt: Attempt, state: AttemptState) -> None:
+    """Move the attempt to `state` and write its audit event under the lease, as a worker would."""
     with leases.fenced(lease) as run:
         transition_attempt(attempt, state, message="It says so.")
         details: dict[str, Any] = {"position": 1, "message": "It says so.", "outcome": state, "number": attempt.number}

@@ -53,6 +53,7 @@ class SnapshotRecorder(BackgroundThread):
             connection.close()
 
     def _record_changes(self, connection: psycopg.Connection[Any]) -> None:
+        """Append a JSON line for each audit log head and run that changed since the last poll."""
         for organisation, seq, head_hash in connection.execute(HEADS_SQL).fetchall():
             if self._has_changed(organisation, (seq, head_hash)):
                 self.heads.write(json.dumps({"organisation": organisation, "seq": seq, "hash": head_hash}) + "\n")
@@ -68,6 +69,7 @@ class SnapshotRecorder(BackgroundThread):
                 self.runs.write(json.dumps(snapshot | {"at": time.time()}) + "\n")
 
     def _has_changed(self, key: str, current: tuple[Any, ...]) -> bool:
+        """Store `current` under `key` and return whether it differs from the previous value."""
         previous = self._known.get(key)
         self._known[key] = current
         return previous != current

@@ -69,6 +69,7 @@ def _create_token(organisation: Organisation, person: Person) -> dict[str, str]:
 
 
 def _create_slot(organisation: Organisation, commander: Person, slot: dict[str, Any], base_url: str) -> dict[str, Any]:
+    """Create a slot's service, connections, production environment, deployments and incident; return their IDs."""
     service = lifecycle.create_service(organisation, by=SYSTEM, slug=slot["name"], name=slot["name"].capitalize())
     connections = {}
     for role, provider in CONNECTIONS.items():

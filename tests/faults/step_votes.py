@@ -80,6 +80,7 @@ class StepVotes:
 
 
 def _build_vote(approval_request: dict[str, Any], decision: str) -> dict[str, Any]:
+    """Return a vote payload that accepts the request's data loss warnings and repeats its confirmation text."""
     return {
         "decision": decision,
         "plan_hash": approval_request["plan_hash"],

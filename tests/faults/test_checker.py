@@ -329,6 +329,7 @@ VALID_CASES: list[tuple[str, Mutation]] = [
 ]
 
 
+# Each case is (check ID, description, mutation); the description is only used in the test ID.
 @pytest.mark.parametrize(
     ("check", "mutation"), [case[::2] for case in VIOLATING_CASES], ids=[f"{c}: {n}" for c, n, _ in VIOLATING_CASES]
 )
@@ -358,6 +359,7 @@ def test_overlapping_runs_are_detected_and_sequential_runs_are_not() -> None:
             ],
         )
 
+    # V6 is the invariant that only one run changes an environment at a time.
     def overlaps(evidence: Evidence) -> list[str]:
         return [violation.check for violation in find_violations(evidence) if violation.check == "V6"]
 
@@ -367,11 +369,13 @@ def test_overlapping_runs_are_detected_and_sequential_runs_are_not() -> None:
 
 def test_every_check_has_a_violating_case() -> None:
     tested_separately = {6, 16, 17, 18}  # overlapping runs, snapshots, gates and toggles
+    # Check IDs look like "V3" and check functions are named like "v3_…"; both reduce to the number.
     covered = {int(check[1:]) for check, _, _ in VIOLATING_CASES} | tested_separately
     assert covered == {int(check.__name__.split("_")[0][1:]) for check in CHECKS} == set(range(1, 19))
 
 
 def test_operator_escalation_is_needless_only_if_avoidable() -> None:
+    """An undetermined outcome counts as an avoidable escalation; real drift from the plan does not."""
     avoidable = {"reason": "Could not determine within 5m whether the request succeeded.", "position": 2}
     assert list_needless_escalations(
         add_events((13.4, "rollback.person_needed", avoidable))(build_valid_evidence())

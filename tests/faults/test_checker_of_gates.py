@@ -43,6 +43,7 @@ def build_gated_evidence(approved_at: float = 12.5, *, gate: bool = False, **cha
     }
     base_evidence = replace_events(
         build_valid_evidence(),
+        # Add the approval event; each spec is (seconds after the start, kind, details).
         sorted(
             [*EVENT_SPECS, (approved_at, STEP_APPROVED_EVENT, {"question": "question-2"})], key=lambda line: line[0]
         ),
@@ -60,6 +61,7 @@ def build_gated_evidence(approved_at: float = 12.5, *, gate: bool = False, **cha
 
 
 def list_v17_messages(evidence: Evidence) -> list[str]:
+    """Return the messages of violations of V17 (no request before its step is approved)."""
     return [violation.what for violation in find_violations(evidence) if violation.check == "V17"]
 
 

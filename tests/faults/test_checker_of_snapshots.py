@@ -37,7 +37,7 @@ def add_viewer(*received_events: ReceivedEvent, left_after: float = 90.0) -> Mut
 
 
 def add_snapshots(*states: str) -> Mutation:
-    """Add snapshots of the run in these states."""
+    """Add snapshots of the run in these states, one second apart, all with fence 1 and schema epoch 2."""
     return change_evidence(
         sightings=[RunSnapshot(RUN, state, 1, 2, 2, T + number) for number, state in enumerate(states)]
     )
@@ -45,6 +45,7 @@ def add_snapshots(*states: str) -> Mutation:
 
 def add_lease_takeover(code: int, database_epoch: int, *, new_lease: bool = True) -> Mutation:
     """Add a lease by code of epoch `code` after the database was seen at epoch `database_epoch`."""
+    # RunSnapshot(run, state, fence, code epoch, database epoch, time); a higher fence means a new lease.
     after = RunSnapshot(RUN, "running", 2 if new_lease else 1, code, database_epoch, T + 2)
     return change_evidence(sightings=[RunSnapshot(RUN, "running", 1, 2, database_epoch, T + 1), after])
 
@@ -134,6 +135,7 @@ VALID_CASES: list[tuple[str, Mutation]] = [
 ]
 
 
+# Each case is (check ID, description, mutation); the description is only used in the test ID.
 @pytest.mark.parametrize(
     ("check", "mutation"), [case[::2] for case in VIOLATING_CASES], ids=[f"{c}: {n}" for c, n, _ in VIOLATING_CASES]
 )
@@ -153,6 +155,7 @@ def test_production_timings_match_settings() -> None:
 
 def test_evidence_files_are_read_and_truncated_lines_skipped(tmp_path: Path) -> None:
     context = {"viewer": "v", "incident": INCIDENT, "connection": 1}
+    # The viewer received one event and then disconnected at time 5.0. Both files end in a partial line.
     lines = [context | {"seq": 1, "kind": "a", "subject": "s"}, context | {"left": 5.0}]
     viewers, runs = tmp_path / "viewers.jsonl", tmp_path / "runs.jsonl"
     viewers.write_text("\n".join(map(json.dumps, lines)) + '\n{"viewer')

@@ -22,6 +22,7 @@ def build_toggle_evidence(*, off_at: float | None, state: str = "succeeded") -> 
 
 
 def list_v18_messages(evidence: Evidence) -> list[str]:
+    """Return the messages of violations of V18 (no toggle is left on after a run ends)."""
     return [violation.what for violation in find_violations(evidence) if violation.check == "V18"]
 
 

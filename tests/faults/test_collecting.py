@@ -21,6 +21,7 @@ TOKEN = "vercel_simulated_motion_mavericks"
 
 
 def collect_evidence(stage: Any, **kwargs: Any) -> Any:
+    """Collect the checker's evidence from the database and the scenario's provider simulators."""
     states = {slug: stage.outside.state(slug) for slug in ("vercel", "launchdarkly")}
     return collect(journal=fetch_journal(stage.outside), states=states, **kwargs)
 
@@ -28,6 +29,7 @@ def collect_evidence(stage: Any, **kwargs: Any) -> Any:
 def test_complete_run_has_no_violations_or_leaks(scenario: Any, tmp_path: Path) -> None:
     scenario.waits = True
     rollback = scenario.approve(scenario.propose(PLAYBOOK))
+    # Lose one response and rate-limit one request, so that the run has to reconcile and retry.
     scenario.outside.inject_fault("reset_after", slug="vercel")
     scenario.outside.inject_fault("status", slug="launchdarkly", status=429, retry_after=1)
     assert scenario.run(rollback).state == "succeeded"

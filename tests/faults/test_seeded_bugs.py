@@ -29,6 +29,7 @@ def trial(scenario: Any, settings: Any, tmp_path: Path) -> Trial:
 
 def test_every_seeded_bug_has_a_scenario() -> None:
     assert sorted(bug.number for bug in BUGS.values()) == list(range(1, 17))
+    # The bug names that this module treats specially must also exist.
     assert set(SCENARIOS) == set(BUGS) >= {EARLY_RESPONSE_BUG, *COVERED_BY, *COVERED_BY.values()}
 
 

@@ -13,6 +13,7 @@ def result() -> tier0.Result:
 
 
 def test_run_is_taken_over_after_crash_at_any_failpoint(result: tier0.Result) -> None:
+    # Each pair is (failpoint, step kind); `fired` holds those at which a worker really crashed.
     assert result.fired == set(tier0.PAIRS)
     ends = {pair: run_state and run_state.state for pair, run_state in result.ends.items()}
     needing_operator = {pair for pair, state in ends.items() if state == "needs_operator"}
@@ -23,11 +24,13 @@ def test_run_is_taken_over_after_crash_at_any_failpoint(result: tier0.Result) ->
 
 
 def test_runs_succeed_under_every_fault(result: tier0.Result) -> None:
+    # An attempt count of 0 marks a fault action that never took effect.
     assert all(result.action_attempts.values()), result.action_attempts
     assert [run_state and run_state.state for run_state in result.action_run_states] == ["succeeded"] * tier0.RUNS
 
 
 def test_no_invariant_is_violated(result: tier0.Result) -> None:
     assert result.verdict["violations"] == []
+    # "needless" lists runs that escalated to an operator although they could have been reconciled.
     assert result.verdict["needless"] == []
     assert result.anomalies == []

@@ -125,6 +125,7 @@ def batched(pairs: Iterable[tuple[Any, Any]], size: int) -> Iterator[list[tuple[
 
 
 def _fork_victim(rig: Rig, pair: tuple[str, str], rollback: str) -> Child:
+    """Fork a process that advances the run and dies at the failpoint; `pair` is (failpoint, step kind)."""
     name = f"victim-{'-'.join(pair)}"
     return rig.zygote.fork(
         "call",
@@ -190,6 +191,7 @@ def _apply_each_action(injector: Injector, tally: Tally, start_next_run: Callabl
         while time.monotonic() < deadline:
             injector.tick(quiet=True)
             time.sleep(campaign.TICK_SECONDS)
+        # No new fault means that the action had no effect. `at_commit` only arms a fault, so it is not retried.
         if tally.injected + injector.active_fault_count <= before and action is not at_commit:
             if tries[action.__name__] == MAX_ATTEMPTS:
                 return {**tries, action.__name__: 0}

@@ -50,6 +50,7 @@ class Viewer(threading.Thread):
             self.stopping.wait(PAUSE_SECONDS)
 
     def _follow(self, http_connection: http.client.HTTPConnection) -> None:
+        """Read the SSE stream and record each complete event until the connection ends or the viewer leaves."""
         token = self.rig.people[self.slot.organisation]["commander"].token
         headers = {"Authorization": f"Bearer {token}", "Accept": "text/event-stream"}
         if self.last_seq:
@@ -68,6 +69,7 @@ class Viewer(threading.Thread):
             if name:
                 fields[name] = value
                 continue
+            # A blank line ends an SSE message; only messages with an ID are events.
             if "id" in fields:
                 self._record_event(fields)
             fields = {}
@@ -97,6 +99,7 @@ class Viewers:
         folder.mkdir(parents=True, exist_ok=True)
         self.rig = rig
         self.history = (folder / "viewers.jsonl").open("a", buffering=1)
+        # Pick `count` evenly spaced slots.
         slots = rig.slots[:: max(1, len(rig.slots) // count)][:count]
         self.viewers = [
             Viewer(rig, slot, f"viewer-{slot.name}", self.history, random.Random(f"{seed}/{slot.name}"))
@@ -122,6 +125,7 @@ class Viewers:
             time.sleep(PAUSE_SECONDS)
 
     def _are_caught_up(self) -> bool:
+        """Return whether every viewer has received its incident's latest event; False if Postgres is down."""
         try:
             with self.rig.connect_database() as connection:
                 return all(

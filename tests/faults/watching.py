@@ -86,5 +86,6 @@ class RunWatcher(BackgroundThread):
 
 
 def _parse_pid(owner: str) -> int:
+    """Return the PID from a lease owner ID (the fourth of five "|"-separated fields), or 0 if there is none."""
     parts = owner.split("|")
     return int(parts[3]) if len(parts) == 5 else 0

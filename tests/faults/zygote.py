@@ -36,6 +36,7 @@ def main() -> None:
 
 
 def _serve(wakeup_read: int) -> None:
+    """Fork a child for each command on stdin (fd 0) and reap exited children; SIGCHLD wakes `wakeup_read`."""
     children: set[int] = set()
     buffer = b""
     with selectors.DefaultSelector() as selector:
@@ -92,6 +93,7 @@ def _run_child(command: dict[str, Any]) -> None:
 
 
 def _reap(children: set[int]) -> None:
+    """Report the exit code of each child that has exited, without blocking."""
     for pid in list(children):
         reaped_pid, status = os.waitpid(pid, os.WNOHANG)
         if reaped_pid:

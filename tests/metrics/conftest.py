@@ -10,4 +10,5 @@ __all__ = ["api_client_for", "browser_for", "environment", "ian", "mallory", "st
 
 @pytest.fixture
 def history(environment):
+    """A builder that inserts past incidents and rollbacks for the environment."""
     return HistoryBuilder(environment)

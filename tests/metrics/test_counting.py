@@ -34,12 +34,15 @@ def summarise(metrics):
 
 
 def test_each_metric_spans_its_defined_timestamps(history):
+    # Minutes to detect, decide, recover and close, for three incidents in May.
     for noticed, decided, took, lasted in ((2, 1, 3, 10), (4, 3, 5, 20), (9, 8, 7, 60)):
         history.rollback(history.incident(MAY, noticed, lasted), decided, took)
     june_incident = history.incident(JUNE, noticed=1, lasted=8)
     history.rollback(june_incident, decided=1, took=2, state="failed")
     history.rollback(june_incident, decided=4, took=3)
     metrics_report = build_report(build_filter(history))
+    # Each value is (median minutes or percentage, number of cases). The keys are time to detect ("notice"), decide,
+    # recover and close, then the success, false positive and data loss rates, and affected users.
     assert summarise(metrics_report.months[0].metrics) == {
         "notice": (4, 3),
         "decide": (3, 3),
@@ -70,6 +73,8 @@ def test_cases_without_data_are_excluded_from_metric(history):
     history.rollback(cancelled_incident, state="cancelled", took=None)
     never_sent = history.rollback(history.incident(MAY), state="cancelled")
     type(never_sent).objects.filter(pk=never_sent.pk).update(first_call_at=None)
+    # Each value is (median minutes or percentage, number of cases). The first incident has no time to detect ("notice")
+    # or close, and only the rollback that sent a request counts in the success and data loss rates.
     assert summarise(build_report(build_filter(history)).overall) == {
         "notice": (2, 2),
         "decide": (1, 2),
@@ -94,10 +99,12 @@ def test_rollback_with_failed_monitoring_stage_is_unsuccessful(history):
             ends_at=JUNE,
             state=state,
         )
+    # One of the two rollbacks counts as successful: (50%, 2 cases).
     assert summarise(build_report(build_filter(history)).overall)["success"] == (50, 2)
 
 
 def test_false_positive_rate_counts_only_reviewed_alerts(history):
+    # confirmed: True is a real incident, False a false positive and None not yet reviewed.
     for confirmed in (True, False, None):
         incident = history.incident(MAY)
         IncidentDetection.objects.create(
@@ -107,6 +114,7 @@ def test_false_positive_rate_counts_only_reviewed_alerts(history):
             severity="P1",
             confirmed=confirmed,
         )
+    # One of the two reviewed alerts was a false positive: (50%, 2 cases).
     assert summarise(build_report(build_filter(history)).overall)["false"] == (50, 2)
     assert [
         case.detection.confirmed
@@ -121,7 +129,9 @@ def test_data_loss_and_affected_users_are_counted(history):
     history.rollback(incident, approval_request=history.create_approval("Orders since noon are gone."))
     history.rollback(history.incident(MAY))
     metrics = {metric.metric.name: metric for metric in build_report(build_filter(history)).overall}
+    # One of two rollbacks lost data (50%), which misses the target; the median of affected users is 20%.
     assert (metrics["loss"].value, metrics["loss"].state, metrics["affected"].value) == (50, "missed", 20)
+    # For this metric, `took` is the percentage of affected users; two cases exceed the 10% target.
     assert {
         case.took for case in select_cases(build_filter(history), METRICS_BY_NAME["affected"], missed_target=10)
     } == {20, 80}
@@ -131,6 +141,7 @@ def test_non_production_incidents_are_counted_separately(history):
     staging = lifecycle.create_environment(history.environment.service, by=SYSTEM, name="staging", kind="staging")
     history.incident(MAY, noticed=3)
     history.for_environment(staging).incident(MAY, noticed=7)
+    # "notice" is (median minutes to detect, number of cases); `practice` selects non-production incidents.
     assert summarise(build_report(build_filter(history)).overall)["notice"] == (3, 1)
     assert summarise(build_report(build_filter(history, practice=True)).overall)["notice"] == (7, 1)
 
@@ -139,10 +150,12 @@ def test_report_can_be_filtered_and_grouped(history):
     history.rollback(history.incident(MAY, noticed=3, severity="P0"), playbook="git-revert")
     history.rollback(history.incident(MAY, noticed=5))
     history.incident(MAY, noticed=7)
+    # "notice" is (median minutes to detect, number of cases). The default playbook is "back-again".
     assert summarise(build_report(build_filter(history, severity="P0")).overall)["notice"] == (3, 1)
     assert summarise(build_report(build_filter(history, playbook="back-again")).overall)["notice"] == (5, 1)
     assert summarise(build_report(build_filter(history, service="another")).overall)["notice"] == (None, 0)
     by_playbook = build_report(build_filter(history), "playbook").rows
+    # The first metric is the time to detect, in minutes.
     assert [(row.label, row.metrics[0].value) for row in by_playbook] == [
         ("No rollback", 7),
         ("back-again", 5),
@@ -168,6 +181,7 @@ def test_months_use_organisation_time_zone(history):
 def test_playbook_target_overrides_default(history):
     """Detection in 8 minutes misses the default target of 5 minutes but meets the playbook's target of 10."""
     history.rollback(history.incident(MAY, noticed=8))
+    # The first two metrics are the time to detect and the time to decide.
     assert [metric.state for metric in build_report(build_filter(history)).overall][:2] == ["missed", "met"]
     playbook_metrics = build_report(build_filter(history, playbook="back-again")).overall
     assert [(metric.target.value, metric.target.source, metric.state) for metric in playbook_metrics][:1] == [
@@ -179,6 +193,7 @@ def test_drill_down_lists_counted_cases(history):
     slow, quick = history.incident(MAY, noticed=9), history.incident(MAY, noticed=1)
     failed = history.rollback(slow, state="failed")
     history.rollback(quick)
+    # "notice" is the time to detect. The targets below are 5 minutes and a 95% success rate.
     notice, success = METRICS_BY_NAME["notice"], METRICS_BY_NAME["success"]
     assert set(select_cases(build_filter(history), notice)) == {slow, quick}
     assert list(select_cases(build_filter(history), notice, missed_target=5)) == [slow]
@@ -200,7 +215,9 @@ def test_query_count_is_constant(history):
 
 def test_invalid_period_is_rejected():
     today = date(2026, 6, 15)
+    # The default period is the last twelve calendar months.
     assert resolve_period(None, None, today) == (date(2025, 7, 1), today)
+    # A reversed range, a start too far in the past and an end too far in the future.
     for since, until in ((today, date(2026, 6, 1)), (date(1, 1, 1), None), (None, date(9999, 12, 31))):
         with pytest.raises(InvalidInputError):
             resolve_period(since, until, today)
@@ -210,4 +227,5 @@ def test_negative_durations_are_excluded(history):
     """Negative durations occur when a clock is set back."""
     history.rollback(history.incident(MAY, noticed=2, lasted=-170), decided=1, took=-180)
     metrics = summarise(build_report(build_filter(history)).overall)
+    # Each is (value, number of cases): both durations have no cases, but the rollback still counts as a success.
     assert (metrics["recover"], metrics["close"], metrics["success"]) == ((None, 0), (None, 0), (100, 1))

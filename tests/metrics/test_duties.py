@@ -68,9 +68,12 @@ def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved
     _verify_checksums(archive)
     folder = f"changes/{approved_rollback.reference}"
     assert hashlib.sha256(archive.read(f"{folder}/plan.json")).hexdigest() == approved_rollback.plan_hash
+    # "given" lists the votes cast: Ava's and Cleo's.
     assert len(json.loads(archive.read(f"{folder}/votes.json"))[0]["given"]) == 2
+    # record.jsonl is the audit log: skip its header line; each entry's body is itself JSON.
     kinds = {json.loads(json.loads(line)["body"])["kind"] for line in archive.read("record.jsonl").splitlines()[1:]}
     assert {"rollback.approved", "playbook.published", "rule.retired"} <= kinds
+    # The CSV download above was itself audited.
     assert "Ava downloaded changes.csv." in Event.objects.filter(kind="file.taken").values_list("text", flat=True)
 
 
@@ -85,6 +88,7 @@ def test_report_requires_full_audit_access_and_valid_period(scenario: Scenario) 
     def bundle(**period: str) -> Any:
         return client.post("/api/v1/changes/bundle", json.dumps(period), content_type="application/json")
 
+    # A period that is too long, then one that ends before it starts.
     assert bundle(since="2025-01-01", until="2026-06-01").status_code == 422
     assert bundle(since="2026-02-01", until="2026-01-01").status_code == 422
     empty = bundle(since="2025-01-01", until="2025-02-01")

@@ -22,6 +22,7 @@ def test_empty_page_explains_metrics(browser_for, ian, environment):
 
 def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, history):
     now = timezone.now()
+    # Minutes to detect and to decide: the medians are 3 and 6.
     for noticed, decided in ((2, 4), (3, 6), (4, 9)):
         history.rollback(history.incident(now, noticed), decided)
     browser = browser_for(ian)
@@ -30,12 +31,14 @@ def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, his
     assert "On target: time to detect" in text
     assert "Off target: time to decide" in text
     assert "The median of 6m misses the target." in text
+    # `missing=1` lists only the cases that missed the target, each with its "RB-" reference.
     cases_html = browser.get("/incident-metrics/decide/", {"missing": 1}).content.decode()
     assert cases_html.count("RB-") == 3
     assert "Target: 2m" in cases_html
 
 
 def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, history):
+    # Detected after 2.5 minutes and recovered in 4; by default, deciding takes 1 minute and closing 12.
     history.rollback(history.incident(timezone.now(), noticed=2.5), took=4)
     rows = list(
         csv.DictReader(io.StringIO(browser_for(ian).get("/incident-metrics/", {"format": "csv"}).content.decode()))
@@ -51,6 +54,7 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
         "Affected users": "",
     }
     body = api_client_for(ian).get("/metrics", by="severity").json()
+    # The same metrics in the same order as the CSV; None means no data.
     assert [row["value"] for row in body["figures"]] == [2.5, 1, 4, 12, 100, None, 0, None]
     assert [row["group"] for row in body["groups"]] == ["P1"]
     assert api_client_for(ian).get("/metrics/notice/samples").json()["items"][0]["minutes"] == 2.5
@@ -67,10 +71,12 @@ def test_setting_targets_requires_publish_permission(browser_for, ian, environme
     organisation = environment.organisation
     rae = PersonFactory(organisation=organisation, roles=["reliability-partner"])
     with pytest.raises(ForbiddenError):
+        # "notice" is the time to detect, in minutes; "success" is a percentage, so 101 is invalid.
         set_targets(organisation, by=ian, targets={"notice": 3})
     with pytest.raises(InvalidInputError):
         set_targets(organisation, by=rae, targets={"success": 101})
     browser_for(rae).post("/incident-metrics/targets/", {"notice": "3", "success": ""})
     targets = get_effective_targets(organisation)
+    # The source is "yours" for the organisation's own target and "usual" for the default.
     assert (targets["notice"].value, targets["notice"].source, targets["success"].source) == (3, "yours", "usual")
     assert Event.objects.get(kind="targets.changed").text == f"{rae.name} updated the metric targets: time to detect 3m"

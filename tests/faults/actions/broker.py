@@ -31,6 +31,7 @@ def slow_broker(injector: Injector) -> None:
 
 
 def _run_broker_command(injector: Injector, *command: str) -> None:
+    """Send a command to the broker and record it as a fault, unless the broker is faulted or unreachable."""
     if "broker" in injector.busy:
         return
     try:

@@ -15,6 +15,7 @@ SLOW_CLIENTS, NON_READING_CLIENTS, STORM_CLIENTS = 60, 60, 120
 def slow_clients(injector: Injector) -> None:
     """F17: some clients never finish their request; others open a stream and never read it."""
     request = _build_stream_request(injector)
+    # Dropping the last 20 bytes leaves the headers incomplete.
     truncated_request = _build_stream_request(injector)[:-20]
     requests = [truncated_request] * SLOW_CLIENTS + [request] * NON_READING_CLIENTS
     _open_connections(injector, requests, "slow clients", injector.rng.uniform(2.0, 8.0))
@@ -32,6 +33,7 @@ def storm(injector: Injector) -> None:
 
 
 def _build_stream_request(injector: Injector) -> bytes:
+    """Return a raw, authenticated HTTP request for the event stream of a random incident."""
     slot = injector.rng.choice(injector.rig.slots)
     token = injector.rig.people[slot.organisation]["commander"].token
     head = f"GET /api/v1/incidents/{slot.incident}/stream HTTP/1.1\r\nHost: 127.0.0.1\r\n"
@@ -39,6 +41,7 @@ def _build_stream_request(injector: Injector) -> bytes:
 
 
 def _open_connections(injector: Injector, requests: list[bytes], description: str, seconds: float) -> None:
+    """Send each request on its own socket and close them all after `seconds`. Only one such fault runs at a time."""
     if "crowd" in injector.busy:
         return
     sockets = []

@@ -14,6 +14,7 @@ VIEWERS = "viewers"
 
 
 def _choose_link(injector: Injector) -> str | None:
+    """Return a random link, favouring the workers' database links, or None if it already has an active fault."""
     link = injector.rng.choice((*PG_LINKS, *PG_LINKS[:2], "broker", "provider"))
     return None if link in injector.busy else link
 

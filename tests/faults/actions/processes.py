@@ -35,6 +35,7 @@ def skew_clock(injector: Injector) -> None:
     name = injector.rng.choice((*WORKERS, *WORKERS, "web"))
     if name in injector.busy:
         return
+    # Each pair is (clock offset in seconds, clock speed multiplier).
     ahead, rate = injector.rng.choice(((5, 1), (-5, 1), (3600, 1), (-3600, 1), (0, 10)))
     injector.rig.kill(name)
     injector.rig.start(name, clock={"ahead": float(ahead), "rate": float(rate)})

@@ -46,6 +46,7 @@ def slow_disk(injector: Injector) -> None:
     if "slow disk" in injector.busy:
         return
     databases = injector.rig.databases
+    # commit_delay is in microseconds: 10, 50 or 100 ms.
     databases.configure(SLOW_COMMIT.format(delay=injector.rng.choice((10_000, 50_000, 100_000))))
     seconds = injector.rng.uniform(1.0, 6.0)
     description = "slow commits"
@@ -66,9 +67,9 @@ def no_handles(injector: Injector) -> None:
 
 def no_memory(injector: Injector) -> None:
     """F16: leave a process almost no free memory."""
-    spare = injector.rng.choice((0, 1 << 20, 8 << 20))
+    spare_bytes = injector.rng.choice((0, 1 << 20, 8 << 20))
     _limit_temporarily(
-        injector, "F16", "memory exhausted for", resource.RLIMIT_AS, lambda pid: _get_virtual_memory(pid) + spare
+        injector, "F16", "memory exhausted for", resource.RLIMIT_AS, lambda pid: _get_virtual_memory(pid) + spare_bytes
     )
 
 
@@ -120,6 +121,7 @@ def _get_fd_ceiling(pid: int) -> int:
 
 
 def _get_virtual_memory(pid: int) -> int:
+    """Return the process's virtual memory size in bytes (the first field of statm, which counts pages)."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[0]) * resource.getpagesize()
 
 

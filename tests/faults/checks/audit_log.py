@@ -25,25 +25,28 @@ def v10_audit_log_is_intact(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _check_hash_chains(evidence: Evidence) -> Iterator[Violation]:
+    """Check that each organisation's events are numbered without gaps, chained by hash and end at the stored head."""
     chains: dict[str, list[Event]] = {}
     for event in sorted(evidence.events, key=lambda event: event.seq or 0):
         chains.setdefault(event.organisation, []).append(event)
     for organisation, events in chains.items():
-        previous, number = hashlib.sha256(organisation.encode()).digest(), 0
+        # The chain starts from the hash of the organisation ID.
+        previous_hash, number = hashlib.sha256(organisation.encode()).digest(), 0
         for number, event in enumerate(events, start=1):
             if event.seq != number:
                 yield Violation("V10", organisation, f"Entry {number} is missing from the audit log.")
                 break
-            if event.previous_hash != previous or event.hash != _compute_hash(event, previous):
+            if event.previous_hash != previous_hash or event.hash != _compute_hash(event, previous_hash):
                 yield Violation("V10", organisation, f"Entry {number} does not match its hash or the previous entry.")
                 break
-            previous = event.hash
+            previous_hash = event.hash
         else:
-            if evidence.heads and evidence.heads.get(organisation) != (number, previous.hex()):
+            if evidence.heads and evidence.heads.get(organisation) != (number, previous_hash.hex()):
                 yield Violation("V10", organisation, "The chain head does not match the last entry.")
 
 
 def _compute_hash(event: Event, previous: bytes) -> bytes:
+    """Recompute an event's chain hash from the previous hash, independently of the product."""
     number = (event.seq or 0).to_bytes(8, "big")
     timestamp = event.recorded_us.to_bytes(8, "big", signed=True)
     body_hash = hashlib.sha256(event.body.encode()).digest()
@@ -52,9 +55,11 @@ def _compute_hash(event: Event, previous: bytes) -> bytes:
 
 def _check_anchors(evidence: Evidence) -> Iterator[Violation]:
     """Check that anchors are in the chain, strictly increasing and not overdue."""
-    links = {(event.organisation, event.seq): event.hash.hex() for event in evidence.events} if evidence.anchors else {}
+    hash_by_entry = (
+        {(event.organisation, event.seq): event.hash.hex() for event in evidence.events} if evidence.anchors else {}
+    )
     for anchor in evidence.anchors:
-        if links.get((anchor.organisation, anchor.seq)) != anchor.hash:
+        if hash_by_entry.get((anchor.organisation, anchor.seq)) != anchor.hash:
             message = f"Anchored entry {anchor.seq} is not in the audit log."
             yield Violation("V10", anchor.organisation, message)
     latest_seq: dict[tuple[str, str], int] = {}
@@ -65,6 +70,7 @@ def _check_anchors(evidence: Evidence) -> Iterator[Violation]:
             yield Violation("V10", anchor.organisation, message)
         latest_seq[(anchor.file, anchor.organisation)] = anchor.seq
     if evidence.limits.anchor_seconds is not None:
+        # The keys of latest_seq are (anchor file, organisation).
         yield from _check_overdue_anchors(
             evidence, {key[1]: seq for key, seq in latest_seq.items() if key[0] == ANCHOR_FILE_NAME}
         )
@@ -84,12 +90,14 @@ def _check_overdue_anchors(evidence: Evidence, anchored: Mapping[str, int]) -> I
 
 def _check_attempt_events(evidence: Evidence) -> Iterator[Violation]:
     """Check that each intent and outcome has an event, committed with the attempt's last write."""
+    # Both counters are keyed by (rollback ID, step position, event kind).
     logged_counts: Counter[tuple[str, int, str]] = Counter(
         (event.subject, int(event.details.get("position", 0)), event.kind)
         for event in evidence.events
         if event.kind in {"rollback.attempt_intended", "rollback.attempt_ended"}
     )
     expected_counts: Counter[tuple[str, int, str]] = Counter()
+    # Truncate to 32 bits to compare with the attempts' transaction IDs.
     event_transactions = {event.transaction % 2**32 for event in evidence.events}
     for attempt in evidence.attempts.values():
         expected_counts[(attempt.rollback, attempt.position, "rollback.attempt_intended")] += 1
@@ -106,6 +114,7 @@ def _check_attempt_events(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _count_expected_end_events(attempt: Attempt) -> int:
+    """Return 0 while in flight, 2 if reconciled (the ambiguous outcome, then its resolution), otherwise 1."""
     if attempt.state == "in_flight":
         return 0
     return 2 if attempt.state in RECONCILED_STATES else 1
@@ -121,6 +130,7 @@ def _check_effects_recorded(evidence: Evidence) -> Iterator[Violation]:
         if not entry.effects or entry.is_false_failure:
             continue
         partly = attempt.retryable and all(effect["kind"] in PARTIAL_EFFECTS for effect in entry.effects)
+        # Idempotency classes A and B are safe to repeat; class B relies on a deduplication key.
         late = entry.fault == "delay" and evidence.get_planned_step(attempt).get("idempotency_class") in {"A", "B"}
         keyed = evidence.get_planned_step(attempt).get("idempotency_class") == "B"
         undone = evidence.may_be_undone(rollback, attempt.position)

@@ -38,6 +38,7 @@ def compute_digest(call: Mapping[str, Any]) -> str:
 
 
 def _get_planned_call(planned_step: Mapping[str, Any], part: str, kind: str) -> Mapping[str, Any] | None:
+    """Return the call that the plan defines for this part of a step or its compensation, or None if there is none."""
     if kind == "compensate":
         return planned_step.get("compensation", {}).get(part)
     if planned_step.get("kind") != "action" or part not in planned_step.get("parts", [""]):
@@ -78,6 +79,7 @@ def _parse_body(entry: JournalEntry) -> Any:
 
 
 def _check_approval(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Check that the plan matches its hash and that the run only started with valid approvals for that plan."""
     if rollback.plan_digest != rollback.plan_hash:
         yield Violation("V3", rollback.id, "The plan does not match its hash.")
     if rollback.approved_at is None:
@@ -108,6 +110,7 @@ def find_vote_problem(approval_request: ApprovalRequest, rollback: Rollback) -> 
             return f"The approval by {vote.person} was not consumed."
         if vote.expires_at <= vote.consumed_at:
             return f"The approval by {vote.person} had expired when it was consumed."
+        # `seats` maps each approver slot to the roles allowed to fill it; empty means any role.
         if approval_request.seats.get(vote.seat) and vote.role not in approval_request.seats[vote.seat]:
             return f"The approval by {vote.person} as {vote.role} does not match its approver slot."
     if unfilled_slots := set(approval_request.seats) - {vote.seat for vote in approvals}:

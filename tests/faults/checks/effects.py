@@ -28,6 +28,7 @@ def v1_at_most_once(evidence: Evidence) -> Iterator[Violation]:
     - In the database, one attempt counts as effective.
     """
     yield from _check_effective_attempts(evidence)
+    # Requests that took effect, keyed by (rollback ID, step position, attempt kind, part).
     groups: dict[tuple[str, int, str, str], list[tuple[JournalEntry, Attempt]]] = {}
     for entry, attempt, rollback in evidence.sent:
         if entry.effects:
@@ -52,6 +53,7 @@ def v1_at_most_once(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _check_effective_attempts(evidence: Evidence) -> Iterator[Violation]:
+    """Check that each part of a step has at most one effective attempt, plus one per approved repeat."""
     effective_counts = Counter(
         (attempt.rollback, attempt.position, attempt.kind, attempt.part)
         for attempt in evidence.attempts.values()
@@ -69,12 +71,14 @@ def _count_approved_repeats(evidence: Evidence, rollback_id: str, position: int)
 
 
 def _changes_state(effect: Mapping[str, Any]) -> bool:
+    """Return whether an effect changed anything; "was" and "to" hold the old and new values, if known."""
     if effect["kind"] in IDEMPOTENT_EFFECTS:
         return False
     return "was" not in effect or effect["was"] != effect.get("to")
 
 
 def _signature(effect: Mapping[str, Any]) -> str:
+    """Return a comparable form of an effect that ignores the previous value ("was")."""
     return str(sorted((name, str(value)) for name, value in effect.items() if name != "was"))
 
 
@@ -111,6 +115,7 @@ def _turns_off(rollback: Rollback, attempt: Attempt) -> bool:
 
 
 def _get_done_time(evidence: Evidence, rollback: Rollback, step: Step) -> float | None:
+    """Return when the step first counted as done, preferring the audit log, or None if it is not done."""
     commit_times = [
         event.committed_at
         for event in evidence.events_of.get(rollback.id, [])
@@ -124,6 +129,7 @@ def _get_done_time(evidence: Evidence, rollback: Rollback, step: Step) -> float 
 
 def v6_one_run_at_a_time(evidence: Evidence) -> Iterator[Violation]:
     """V6: a run has exclusive use of its environment from its first effect to its last."""
+    # environment -> rollback ID -> (time of first effect, time of last effect)
     spans: dict[str, dict[str, tuple[float, float]]] = {}
     for entry, _, rollback in evidence.sent:
         if entry.effects:

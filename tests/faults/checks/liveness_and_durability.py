@@ -80,6 +80,7 @@ def _find_escalation_problem(evidence: Evidence, rollback: Rollback) -> str:
     ]
     conflict = [attempt for attempt in step_attempts if attempt.state == "conflict"]
     if (
+        # Idempotency class D cannot be reconciled automatically, so escalating it is justified.
         conflict
         and planned_step["idempotency_class"] != "D"
         and _has_only_definite_responses(evidence, conflict[-1])
@@ -118,12 +119,14 @@ def v9_acknowledged_writes_persist(evidence: Evidence) -> Iterator[Violation]:
     """V9: acknowledged operations are in the database, and definitely rejected ones are not."""
     yield from _check_rejected_votes(evidence)
     for operation in evidence.operations:
+        # `f` is the operation's name; `proc` and `op` identify the client and the operation.
         if operation.type == "ok" and (reason := _find_lost_write(evidence, operation)):
             yield Violation("V9", f"{operation.proc} {operation.op}", f"“{operation.f}” was acknowledged: {reason}")
 
 
 def _check_rejected_votes(evidence: Evidence) -> Iterator[Violation]:
     """A vote that was definitely rejected on every attempt must not count; `info` guarantees nothing."""
+    # (decision, rollback ID, user) -> {operation ID: outcome}, where "info" means unknown.
     outcomes_by_vote: dict[tuple[str, str, str], dict[str, str]] = {}
     for operation in evidence.operations:
         if operation.f in {"approve", "reject"} and operation.value.get("person"):
@@ -140,6 +143,7 @@ def _check_rejected_votes(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _find_lost_write(evidence: Evidence, operation: Operation) -> str:
+    """Return what is missing from the database for an acknowledged operation (named by `f`), or an empty string."""
     value, rollback = operation.value, str(operation.value.get("rollback", ""))
     if operation.f in {"approve", "reject"}:
         return _find_lost_vote(evidence, operation, rollback)
@@ -169,6 +173,7 @@ def _find_lost_write(evidence: Evidence, operation: Operation) -> str:
 
 
 def _find_lost_withdrawal(evidence: Evidence, operation: Operation, rollback_id: str) -> str:
+    """Return an error message if the user's acknowledged withdrawal was not saved, or an empty string."""
     person, rollback = str(operation.value.get("person", "")), evidence.rollbacks.get(rollback_id)
     approval_request = evidence.questions.get(rollback.question) if rollback else None
     votes = [vote for vote in approval_request.votes if vote.person == person] if approval_request else []
@@ -178,7 +183,9 @@ def _find_lost_withdrawal(evidence: Evidence, operation: Operation, rollback_id:
 
 
 def _find_lost_vote(evidence: Evidence, operation: Operation, rollback_id: str) -> str:
+    """Return an error message if an acknowledged vote on a step or rollback was not saved, or an empty string."""
     person = str(operation.value.get("person", ""))
+    # `f` is the decision ("approve" or "reject"); "question" is the ID of a step's approval request.
     if step_request := evidence.questions.get(str(operation.value.get("question"))):
         cast = any((vote.person, vote.decision) == (person, operation.f) for vote in step_request.votes)
         return "" if cast else f"no matching decision by {person} on approval request {step_request.id}."

@@ -22,6 +22,7 @@ def v17_step_approved_before_request(evidence: Evidence) -> Iterator[Violation]:
         for step in evidence.steps_of.get(rollback.id, []):
             planned_step = rollback.planned.get(step.position, {})
             is_relevant = step.position == attempt.position or planned_step.get("kind") == "gate"
+            # Check only the attempt's own step and earlier gates, and only if they require approval.
             if "approvals" not in planned_step or step.position > attempt.position or not is_relevant:
                 continue
             if reason := _find_approval_problem(evidence, rollback, step, entry.received_at):

@@ -22,6 +22,7 @@ def v18_no_toggle_left_on(evidence: Evidence) -> Iterator[Violation]:
 
 def _find_flags_left_on(evidence: Evidence, rollback: Rollback) -> set[str]:
     """Return the flags that a step that `turns_on` was the last to change."""
+    # flag -> (time of its last change, whether a `turns_on` step made that change)
     last_change: dict[str, tuple[float, bool]] = {}
     for attempt in evidence.attempts_of.get(rollback.id, []):
         planned_step = rollback.planned.get(attempt.position, {})

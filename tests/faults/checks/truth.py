@@ -34,13 +34,19 @@ def v7_reported_outcome_is_accurate(evidence: Evidence) -> Iterator[Violation]:
 
 def _check_final_state(evidence: Evidence, key: str, states: list[str]) -> Iterator[Violation]:
     """Check that the run still exists and never left a final state."""
-    end = next((number for number, state in enumerate(states) if state in FINAL_STATES), None)
+    first_final_index = next((number for number, state in enumerate(states) if state in FINAL_STATES), None)
     if key not in evidence.rollbacks:
         yield Violation("V7", key, f"The run was observed as {states[-1]} but is missing from the database.")
-    elif end is not None:
-        later_states = [state for state in (*states[end:], evidence.rollbacks[key].state) if state != states[end]]
+    elif first_final_index is not None:
+        later_states = [
+            state
+            for state in (*states[first_final_index:], evidence.rollbacks[key].state)
+            if state != states[first_final_index]
+        ]
         if later_states:
-            yield Violation("V7", key, f"The run was observed as {states[end]} and later as {later_states[0]}.")
+            yield Violation(
+                "V7", key, f"The run was observed as {states[first_final_index]} and later as {later_states[0]}."
+            )
 
 
 def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
@@ -58,6 +64,7 @@ def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Vio
 
 
 def _group_effects(evidence: Evidence, rollback: Rollback) -> dict[tuple[int, str], list[JournalEntry]]:
+    """Return the run's requests that took effect, excluding compensations, keyed by (step position, part)."""
     effects_by_part: dict[tuple[int, str], list[JournalEntry]] = {}
     for attempt in evidence.attempts_of.get(rollback.id, []):
         entries = [entry for entry in evidence.entries_of.get(attempt.id, []) if entry.effects]
@@ -83,9 +90,12 @@ def _check_succeeded_steps(evidence: Evidence, rollback: Rollback) -> Iterator[V
 def _list_parts_without_effect(
     evidence: Evidence, rollback: Rollback, step: Step, effects: Mapping[tuple[int, str], list[JournalEntry]]
 ) -> Iterator[str]:
+    """Yield the parts of an action step that should have changed something at the provider but did not."""
     planned_step = rollback.planned.get(step.position, {})
     for part in planned_step.get("parts", [""]) if step.kind == "action" else ():
+        # These actions have one part per flag or prefix, so an unnamed part has nothing to change.
         empty = planned_step["action"] in {"flags_off", "flags_on", "delete_prefix"} and not part
+        # `step.already` lists the parts that were in the target state before the step ran.
         if empty or part in step.already or (step.position, part) in effects:
             continue
         if not _succeeded_without_change(evidence, rollback, step.position, part):
@@ -103,6 +113,7 @@ def _succeeded_without_change(evidence: Evidence, rollback: Rollback, position: 
 
 
 def _is_adopted(evidence: Evidence, rollback: Rollback, step: Step) -> bool:
+    """Return whether a person marked the step as done, so that no provider effect is expected."""
     return any(
         event.kind in {"rollback.step_adopted", "rollback.step_done_by_person"}
         and event.details.get("position") == step.position
@@ -111,6 +122,7 @@ def _is_adopted(evidence: Evidence, rollback: Rollback, step: Step) -> bool:
 
 
 def _check_step_summary(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Check that the step summary in the run's `reason` agrees with the effects at the providers."""
     positions_by_status = {
         name.lower(): _parse_positions(numbers) for name, numbers in STEP_SUMMARY_RE.findall(rollback.reason)
     }
@@ -138,15 +150,18 @@ def _parse_positions(text: str) -> set[int]:
 
 def _list_latest_successful_runs(evidence: Evidence) -> list[Rollback]:
     """Return, per environment, the last run during which it changed (even externally), if that run succeeded."""
-    touched = {
+    last_change_time = {
         run.id: attempts[-1].intended_at
         for run in evidence.rollbacks.values()
         if (attempts := evidence.attempts_of.get(run.id))
     }
-    for key in evidence.moved - touched.keys():
-        touched[key] = evidence.rollbacks[key].proposed_at
+    # `evidence.moved` holds the runs whose production was changed externally.
+    for key in evidence.moved - last_change_time.keys():
+        last_change_time[key] = evidence.rollbacks[key].proposed_at
     latest_runs: dict[str, Rollback] = {}
-    for rollback in (evidence.rollbacks[key] for key in sorted(touched, key=lambda key: touched[key])):
+    for rollback in (
+        evidence.rollbacks[key] for key in sorted(last_change_time, key=lambda key: last_change_time[key])
+    ):
         latest_runs[rollback.environment] = rollback
     return [rollback for rollback in latest_runs.values() if rollback.state == "succeeded"]
 
@@ -174,6 +189,7 @@ def _check_provider_state(evidence: Evidence, rollback: Rollback) -> Iterator[Vi
 
 
 def _get_served_deployments(evidence: Evidence, planned_step: Mapping[str, Any]) -> set[str]:
+    """Return the IDs of the deployments that the step's Vercel project serves on its production aliases."""
     project = evidence.connections.get(planned_step["connection"]["id"], {}).get("project_id", "")
     project_state = evidence.states.get("vercel", {}).get("projects", {}).get(project, {})
     return {
@@ -184,6 +200,7 @@ def _get_served_deployments(evidence: Evidence, planned_step: Mapping[str, Any])
 def _iter_flag_states(
     evidence: Evidence, rollback: Rollback, step: Step, planned_step: Mapping[str, Any]
 ) -> Iterator[tuple[str, bool | None]]:
+    """Yield (flag, is on) after the step's last change to each flag; nothing for other kinds of step."""
     if planned_step.get("action") in FLAG_STATE_BY_ACTION:
         for (position, part), entries in _group_effects(evidence, rollback).items():
             last = entries[-1].effects[-1]

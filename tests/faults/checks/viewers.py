@@ -21,6 +21,7 @@ def v11_viewers_receive_every_event(evidence: Evidence) -> Iterator[Violation]:
 
 
 def _check_fragments(evidence: Evidence) -> Iterator[Violation]:
+    """Check that frames arrive in order, full fragments match the page, and the last frame shows the run's state."""
     last_ids: dict[tuple[str, int], int] = {}
     last_frames: dict[tuple[str, str], Frame] = {}
     for frame in evidence.frames:
@@ -61,6 +62,7 @@ def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[
     received_seqs = {received.seq for received in session.received_events}
     due = session.left_at - evidence.limits.shown_seconds
     last_seq = max(received_seqs, default=0)
+    # An event is missing if a later one arrived, or if it committed well before the viewer left.
     missing = sorted(
         number or 0
         for number, event in events_by_seq.items()
