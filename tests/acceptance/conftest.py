@@ -27,6 +27,7 @@ def portal() -> Iterator[PortalInstance]:
 @pytest.fixture(scope="package")
 def api_clients(portal: PortalInstance) -> dict[str, PortalApi]:
     """API clients by email: two organisations with a person per role, created with the documented commands."""
+    # email -> (organisation, roles, token scopes)
     people = {f"{role}@{DOMAIN}": ("acme", [role], scopes) for role, scopes in SCOPES_BY_ROLE.items()}
     people["commander@rival.example"] = ("rival", ["incident-commander", "reliability-partner", "admin"], ALL_SCOPES)
     admins = {f"admin@{DOMAIN}": ("acme", ["read", "write", "admin"]), "admin@rival.example": ("rival", ALL_SCOPES)}
@@ -38,8 +39,10 @@ def api_clients(portal: PortalInstance) -> dict[str, PortalApi]:
         name = email.partition("@")[0].replace("-", " ").title()
         setup_commands.append(("person", "create", email, "--organisation", slug, "--name", name, "--role", *roles))
     token_owners = admins | {email: (slug, scopes) for email, (slug, _, scopes) in people.items()}
+    # Each spec is (client name, email, organisation, scopes); "reader" is a second token with no scopes given.
     token_specs = [(email, email, *token_args) for email, token_args in token_owners.items()]
     token_specs.append(("reader", f"incident-commander@{DOMAIN}", "acme", []))
+    # There is one output per command, so the token secrets follow the output of the setup commands.
     outputs = portal.run_commands(
         *setup_commands, *(build_token_command(*token_args) for _, *token_args in token_specs)
     )

@@ -33,6 +33,7 @@ def assert_consistent(world: World, rollback: dict[str, Any]) -> list[dict[str, 
 
 
 def _attempt_covers(attempt: dict[str, Any], entry: JournalEntry) -> bool:
+    """Return whether the provider received the request while the attempt was in flight."""
     sent_at, finished_at = to_unix_seconds(attempt["sent_at"]), attempt["finished_at"]
     return (
         sent_at - TOLERANCE_SECONDS
@@ -42,6 +43,7 @@ def _attempt_covers(attempt: dict[str, Any], entry: JournalEntry) -> bool:
 
 
 def _assert_attempts_in_timeline(step: dict[str, Any], timeline: list[dict[str, Any]]) -> None:
+    """Assert that each attempt has an intent event and that a succeeded or skipped step has a final event."""
     step_events = [event for event in timeline if event["details"].get("position") == step["position"]]
     intent_events = [event for event in step_events if event["kind"] == "rollback.attempt_intended"]
     assert len(intent_events) == len(step["attempts"]), (step, [event["text"] for event in step_events])
@@ -53,6 +55,7 @@ def _assert_attempts_in_timeline(step: dict[str, Any], timeline: list[dict[str, 
 
 
 def _assert_timings(rollback: dict[str, Any], writes: list[JournalEntry]) -> None:
+    """Assert that the timings are in order and `first_call_at` is within 2s of the provider's first write."""
     timings = rollback["timings"]
     assert set(timings) == {"proposed_at", "approved_at", "first_call_at", "finished_at"}
     timestamps = [to_unix_seconds(timestamp) for timestamp in timings.values() if timestamp]
@@ -63,6 +66,7 @@ def _assert_timings(rollback: dict[str, Any], writes: list[JournalEntry]) -> Non
 
 
 def _assert_timeline_ordered(timeline: list[dict[str, Any]]) -> None:
+    """Assert that sequence numbers strictly increase and that every event has the documented fields."""
     sequence_numbers = [event["seq"] for event in timeline]
     assert sequence_numbers == sorted(set(sequence_numbers)), sequence_numbers
     for event in timeline:

@@ -35,6 +35,7 @@ def test_stream_delivers_each_event_once_and_sends_heartbeats(world: World) -> N
     connected = Event()
 
     def listen() -> None:
+        """Collect frames until the first heartbeat ("hb") after the rollback has succeeded."""
         for event in world.people.founder.stream(f"/incidents/{world.incident}/stream"):
             frames.append(event)
             connected.set()
@@ -70,6 +71,7 @@ def test_stream_resumes_after_last_event_id(finished_rollback: tuple[World, Any]
     ):
         if "id" in event:
             received_ids.append(int(event["id"]))
+        # Stop once the last event has arrived.
         if received_ids[-1:] == sequence_numbers[-1:]:
             break
     assert received_ids == sequence_numbers[middle + 1 :]
@@ -148,6 +150,7 @@ def test_finished_run_is_anchored_and_verifiable_offline(
     _, _, public_key = portal.run_commands(
         ("audit", "verify"), ("audit", "export", "--output", str(export_file)), ("audit", "key")
     )
+    # -I and -S isolate the script from installed packages: it must need only the standard library.
     script = [sys.executable, "-I", "-S", ROOT / "bin" / "verify-audit-log"]
     arguments = [export_file, "--anchors", anchor_file, "--public-key", public_key.strip(), "--all"]
     output = subprocess.run([*script, *arguments], capture_output=True, text=True, check=True, timeout=600).stdout
@@ -159,6 +162,7 @@ def test_every_approval_and_step_is_in_the_audit_log(finished_rollback: tuple[Wo
     world, rollback = finished_rollback
     timeline = world.people.commander.get_timeline(world.incident)
     kinds = [event["kind"] for event in timeline]
+    # "question.approved" is one approver's approval; the playbook requires two.
     assert kinds.count("question.approved") == 2
     assert kinds.count("rollback.proposed") == kinds.count("rollback.succeeded") == 1
     assert kinds.count("rollback.step_succeeded") == len(rollback["steps"])
@@ -196,6 +200,7 @@ def test_several_people_can_check_off_checklist_items(finished_rollback: tuple[W
     people.stakeholder.post(path, {"result": "done"}).expect_problem(403)
     (completed_checklist,) = people.commander.list_all(f"/incidents/{world.incident}/checklists")
     assert [item["state"] for item in completed_checklist["items"]] == ["done", "not_applicable"]
+    # The result "undone" reopens the item.
     people.founder.post(path, {"result": "undone"}).expect_status(201)
     (reopened_checklist,) = people.commander.list_all(f"/incidents/{world.incident}/checklists")
     assert reopened_checklist["items"][0]["state"] not in {"done", "not_applicable"}

@@ -61,6 +61,7 @@ def test_each_approved_change_is_applied_exactly_once(completed_rollbacks: Any, 
     assert world.effects() == EXPECTED_EFFECTS
     assert world.vercel.serving == GOOD_RELEASE
     assert world.flags.flags == {"new-share-links": False, "milestone-drag": False, "unrelated": True}
+    # Only keys with the "share:" prefix were deleted.
     assert sorted(world.cache.keys) == ["milestone:7", "session:1", "sharex"]
     assert [step["state"] for step in final_rollback["steps"]] == ["succeeded"] * 5
     assert [step["position"] for step in final_rollback["steps"]] == [1, 2, 3, 4, 5]
@@ -84,6 +85,7 @@ def test_plan_hash_is_sha256_of_canonical_plan_without_secrets(pending_rollback:
     assert hashlib.sha256(plan.raw).hexdigest() == rollback["plan_hash"]
     assert len(rollback["plan_hash"]) == 64
     plan_json = json.loads(plan.raw)
+    # The canonical form is compact JSON with sorted keys.
     assert plan.raw == json.dumps(plan_json, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
     assert [step["name"] for step in plan_json["steps"]] == [step["name"] for step in rollback["steps"]]
     for secret in (world.vercel.token, world.flags.token, world.cache.token, world.slack.token):
@@ -113,6 +115,7 @@ def test_connection_check_fails_only_for_wrong_credentials(pending_rollback: tup
 
 
 def test_target_is_optional_but_must_be_valid_and_unambiguous(world: World) -> None:
+    # Register a second known good release (version v2.30.3), older than GOOD_RELEASE.
     world.register(OLD_RELEASE, 180, good=True)
     propose_path = f"/incidents/{world.incident}/rollbacks"
     # The target is a reference, a version or an ID, and defaults to the latest known good release.
@@ -138,6 +141,7 @@ def test_target_is_optional_but_must_be_valid_and_unambiguous(world: World) -> N
 
 
 def test_environment_shows_live_release_after_rollback(completed_rollbacks: Any) -> None:
+    """The service shows the restored release as live, and the incident can then be resolved."""
     world, final_rollback = completed_rollbacks["full and slow"].result()
     service = world.people.commander.get(f"/services/{world.slug}").expect_status(200)
     (environment,) = service["environments"]

@@ -19,6 +19,7 @@ def test_invalid_token_is_rejected(portal: PortalInstance) -> None:
     for token in ("", "rb_wrong_wrong", "Bearer", "rb_" + "0" * 80):
         anonymous_client = PortalApi(portal.url, token)
         for path in ("/incidents", f"/rollbacks/{UNKNOWN_ID}", "/nowhere"):
+            # A path that does not exist may return 404 before authentication.
             response = anonymous_client.get(path)
             assert response.status in {401, 404}, response
             if path != "/nowhere":
@@ -26,6 +27,7 @@ def test_invalid_token_is_rejected(portal: PortalInstance) -> None:
 
 
 def test_token_guessing_is_rate_limited(portal: PortalInstance) -> None:
+    # A separate loopback address keeps the throttling from affecting other tests.
     anonymous_client = PortalApi(portal.url, "rb_wrong_wrong", local_address="127.0.0.9")
     responses = (anonymous_client.get("/incidents") for _ in range(120))
     throttled = next(response for response in responses if response.status == 429)
@@ -117,6 +119,7 @@ def test_other_organisation_cannot_read_or_change_resources(
         (f"/services/{world.slug}/environments", {"name": "mine", "kind": "staging"}),
         ("/playbooks/only-hosting/revisions/1/publication", {"comment": "x"}),
     ]
+    # Each read must get exactly the 404 that a nonexistent object gets.
     for path in read_paths:
         unknown_path = path.replace(rollback["id"], UNKNOWN_ID).replace(world.incident, UNKNOWN_ID)
         unknown_path = unknown_path.replace(world.connections["hosting"], UNKNOWN_ID).replace(world.slug, "no-such")
@@ -141,6 +144,7 @@ def test_same_idempotency_key_replays_the_first_response(finished_rollback: Worl
     original = commander.post("/incidents", body, key=idempotency_key)
     replay = commander.post("/incidents", body, key=idempotency_key)
     assert (original.expect_status(201), original.raw) == (replay.expect_status(201), replay.raw)
+    # Reusing the key with a different body is rejected.
     commander.post("/incidents", body | {"title": "Other"}, key=idempotency_key).expect_problem(422)
     matching_incidents = [
         incident for incident in commander.list_all("/incidents", service=world.slug) if incident["title"] == "Fine"
@@ -154,6 +158,7 @@ def test_concurrent_proposals_and_approvals_create_one_rollback_and_one_run(worl
     with ThreadPoolExecutor(8) as pool:
         responses = list(pool.map(lambda _: world.people.commander.post(path, body, key=idempotency_key), range(8)))
     assert {response.status for response in responses} <= {201, 409}, [response.raw for response in responses]
+    # Unpacking asserts that all successful responses describe the same rollback.
     (rollback,) = {response.body["id"]: response.body for response in responses if response.status == 201}.values()
     assert [
         listed_rollback["id"]
@@ -224,6 +229,7 @@ def test_connection_to_private_address_is_rejected(pending_rollback: WorldAndRol
         assert problem["field"] == "base_url", problem
     private_server.stop()
     assert private_server.journal == []
+    # An allowlisted server is accepted, even by host name.
     localhost_body = body | {
         "name": f"by name {world.number}",
         "base_url": body["base_url"].replace("127.0.0.1", "localhost"),

@@ -73,6 +73,7 @@ def case_results(make_world: Callable[[WorldOptions], World]) -> dict[str, Futur
 
 
 def _run_case(case: FaultCase, make_world: Callable[[WorldOptions], World]) -> CaseResult:
+    """Run the case's single-step rollback with its fault injected, and wait until it ends or needs an operator."""
     world = make_world(WorldOptions()).prepare(case.role)
     playbook, _ = PLAYBOOK_AND_EFFECTS[case.role]
     rollback = world.propose(playbook)
@@ -93,6 +94,7 @@ def test_fault_neither_duplicates_nor_hides_a_change(
     case_result = case_results[str(case)].result(300)
     world, final_rollback = case_result.world, case_result.rollback
     assert final_rollback["state"] == case.final_state, describe_rollback(final_rollback)
+    # Item 1 of the role's entry lists the expected effects at the provider.
     assert world.effects() == ({case.role: PLAYBOOK_AND_EFFECTS[case.role][1]} if case.is_applied else {}), (
         describe_rollback(final_rollback)
     )
@@ -104,6 +106,7 @@ def test_fault_neither_duplicates_nor_hides_a_change(
 
 
 def test_retry_after_header_is_honoured(case_results: dict[str, Future[CaseResult]]) -> None:
+    # This case responds to the first write with 429 and "Retry-After: 2".
     writes = case_results["flags-429"].result(300).world.flags.writes
     assert writes[1].received_at - writes[0].received_at >= 2.0, [str(entry) for entry in writes]
 

@@ -12,6 +12,7 @@ from tests.acceptance.world import GOOD_RELEASE, People, World
 
 
 def _create_freeze(world: World, by: PortalApi, stops: str = "rollbacks") -> dict[str, Any]:
+    """Freeze the world's production environment with the reason “Something is odd”, and return the freeze."""
     body = {
         "stops": stops,
         "scope": "environment",
@@ -23,6 +24,7 @@ def _create_freeze(world: World, by: PortalApi, stops: str = "rollbacks") -> dic
 
 
 def _lift_freeze(world: World, freeze: dict[str, Any]) -> None:
+    """Request lifting as the commander, who may not approve their own request, then approve as the technical lead."""
     people = world.people
     lift_request = people.commander.post(f"/freezes/{freeze['id']}/lifting", {"reason": "All clear"}).expect_status(202)
     path = f"/approvals/{lift_request['approval']}/votes"
@@ -61,6 +63,7 @@ def test_cli_kill_switch_allows_approvals_but_holds_the_run(portal: PortalInstan
     assert world.vercel.writes == []
     _lift_freeze(world, freeze)
     assert freeze["id"] not in {active_freeze["id"] for active_freeze in founder.list_all("/freezes", active=True)}
+    # A freeze cannot be lifted twice.
     founder.post(f"/freezes/{freeze['id']}/lifting", {"reason": "Again"}).expect_problem(409)
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
@@ -73,6 +76,7 @@ def test_deployment_freeze_closes_gate_but_allows_rollbacks(world: World) -> Non
     freeze = _create_freeze(world, world.people.founder, stops="deployments")
     frozen_verdict = lead.get("/gate", **gate_query).expect_status(200)
     assert frozen_verdict["pass"] is False
+    # "odd" comes from the freeze's reason, “Something is odd”.
     assert any(
         "odd" in reason or "frozen" in reason.lower() or "freeze" in reason.lower()
         for reason in frozen_verdict["reasons"]
@@ -86,6 +90,7 @@ def test_deployment_freeze_closes_gate_but_allows_rollbacks(world: World) -> Non
 
 def test_freeze_beyond_own_permissions_is_forbidden(people: People) -> None:
     body = {"stops": "rollbacks", "scope": "all", "reason": "Everything"}
+    # The founder may not freeze every organisation, and the client success lead not even their own.
     people.founder.post("/freezes", body).expect_problem(403)
     people.success_lead.post("/freezes", body | {"scope": "organisation"}).expect_problem(403)
 
@@ -98,6 +103,7 @@ def test_organisation_rule_allows_rollback_without_approval(world: World) -> Non
     assert rollback["approvals"]["required"] == []
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    # The automatic approval is timestamped too, with a second of tolerance.
     assert (
         to_unix_seconds(final_rollback["timings"]["approved_at"])
         >= to_unix_seconds(final_rollback["timings"]["proposed_at"]) - 1

@@ -89,6 +89,7 @@ def test_openapi_document_describes_authentication_and_errors(openapi: dict[str,
             has_idempotency_key = any(
                 parameter["name"] == "Idempotency-Key" for parameter in operation.get("parameters", [])
             )
+            # Only POST operations may declare an Idempotency-Key.
             assert has_idempotency_key == (method == "post" and not path.endswith("/checks")) or method == "post", (
                 method,
                 path,
@@ -132,6 +133,7 @@ def test_malformed_body_never_causes_500(openapi: dict[str, Any], fuzz_client: P
 def test_malformed_field_never_causes_500(openapi: dict[str, Any], fuzz_client: PortalApi) -> None:
     for (_, path, operation), value in _sample_operations(openapi, MALFORMED_VALUES, "POST"):
         if properties := _get_body_schema(openapi, operation).get("properties"):
+            # Build a plausible body, then replace one field with the malformed value.
             payload = {name: _get_sample_value(schema) for name, schema in properties.items()}
             if path == "/freezes":
                 payload |= {"stops": "deployments", "scope": "organisation"}
@@ -174,6 +176,7 @@ def _assert_no_server_error(response: Any, bad_input: Any) -> None:
 
 
 def _get_body_schema(openapi: dict[str, Any], operation: dict[str, Any]) -> dict[str, Any]:
+    """Return the schema of an operation's JSON body, resolving `$ref`, or an empty dict if it has none."""
     content = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
     for option in [content, *content.get("anyOf", [])]:
         if reference := option.get("$ref"):
@@ -182,6 +185,7 @@ def _get_body_schema(openapi: dict[str, Any], operation: dict[str, Any]) -> dict
 
 
 def _get_sample_value(schema: dict[str, Any]) -> Any:
+    """Return a plausible value for a field: its default, its first enum value or a placeholder of its type."""
     if "default" in schema:
         return schema["default"]
     if "enum" in schema:

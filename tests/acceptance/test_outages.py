@@ -23,6 +23,7 @@ def test_approved_rollback_runs_while_broker_is_down(portal: PortalInstance, wor
     try:
         world.vote(world.people.success_lead, rollback).expect_status(201)
         final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+        # /readyz reports the broker as down but still returns 200.
         readiness = wait_until(
             lambda: send_request(f"{portal.url}/readyz", timeout=4),
             lambda response: response.json()["broker"] == "down",

@@ -36,6 +36,7 @@ def browser(portal: PortalInstance, people: People) -> Iterator[httpx.Client]:
 
 
 def _parse_states(page: str) -> tuple[str, dict[int, str]]:
+    """Return (rollback state, {step position: step state}) from the page's data attributes."""
     (state,) = re.findall(r'data-rollback-state="([^"]+)"', page)
     steps = {}
     for tag in re.findall(r"<[^>]*data-step=\"[^>]*>", page):
@@ -57,6 +58,7 @@ def test_rollback_page_matches_api(
     page = browser.get(_strip_origin(rollback["html_url"]))
     assert page.status_code == 200
     assert _parse_states(page.text) == ("awaiting_approval", {1: "pending"})
+    # The page shows the start of the plan hash; ignore any spacing in it.
     assert rollback["plan_hash"][:12] in re.sub(r"\s|&nbsp;|\u202f", "", page.text)
     _, final_rollback = finished_rollback
     page = browser.get(_strip_origin(final_rollback["html_url"]))

@@ -51,11 +51,11 @@ def append_events(organisation: Any, count: int) -> None:
 
 def count_calls(work: Callable[[], Any]) -> int:
     """Return the number of function call and return events that `work` produces."""
-    steps = 0
+    event_count = 0
 
     def count(*_: Any) -> None:
-        nonlocal steps
-        steps += 1
+        nonlocal event_count
+        event_count += 1
 
     previous_profiler = sys.getprofile()
     sys.setprofile(count)
@@ -63,7 +63,7 @@ def count_calls(work: Callable[[], Any]) -> int:
         work()
     finally:
         sys.setprofile(previous_profiler)
-    return steps
+    return event_count
 
 
 def verify_in_database(organisation: Any, settings: Any) -> int:
@@ -97,7 +97,8 @@ def test_verification_cost_per_entry_is_constant(
         assert verify_in_database(organisation, settings) == size
         assert f" {size} records" in verify_with_script(export, settings, monkeypatch)
         calls_per_entry["audit verify"].append(count_calls(lambda: verify_in_database(organisation, settings)) / size)
-        steps = count_calls(lambda export=export: verify_with_script(export, settings, monkeypatch))  # type: ignore[misc]
-        calls_per_entry["bin/verify-audit-log"].append(steps / size)
+        script_calls = count_calls(lambda export=export: verify_with_script(export, settings, monkeypatch))  # type: ignore[misc]
+        calls_per_entry["bin/verify-audit-log"].append(script_calls / size)
     for verifier, (small, large) in calls_per_entry.items():
+        # With four times as many entries, the calls per entry may grow by less than 5%.
         assert large < 1.05 * small, verifier

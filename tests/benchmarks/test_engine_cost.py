@@ -37,6 +37,7 @@ def _clear_provider_caches() -> None:
 
 
 def _profile_rollback(team: Team, steps: int) -> QueryProfiler:
+    """Run a rollback with `steps` no-op steps to success and return its SQL statement and commit counts."""
     rollback = team.propose(team.playbook(steps))
     team.approve(rollback)
     cost = QueryProfiler()

@@ -76,6 +76,7 @@ def measure(work: Callable[[], Any]) -> tuple[float, int]:
 
 
 def test_timeline_page_uses_one_query_at_any_size(incident: Any) -> None:
+    # The lambdas read `middle` and `latest_seq`, which the loop below sets for each size.
     scenarios: dict[str, Callable[[], Any]] = {
         "newest page": lambda: list(streams.get_visible_events(incident.pk, streams.INTERNAL).order_by("-seq")[:50]),
         "page from the middle": lambda: list(
@@ -94,6 +95,7 @@ def test_timeline_page_uses_one_query_at_any_size(incident: Any) -> None:
             timings[name].append(milliseconds)
     for name, (small, large) in timings.items():
         print(f"\n{name}: {large / small:.2f} times as long with {LARGE // SMALL} times the events", end="")
+    # The bulk-inserted events must still form a valid hash chain.
     started_at = time.perf_counter()
     checked, fault = verify_chain(incident.organisation_id)
     assert fault is None

@@ -125,6 +125,7 @@ def _send(route: Route, path: str, body: Any, query: Any, headers: Mapping[str, 
 
 
 def _fill_placeholders(template: Any, resources: Mapping[str, Any]) -> Any:
+    """Format every string in a nested body or query with the values in `resources`."""
     if isinstance(template, Mapping):
         return {name: _fill_placeholders(value, resources) for name, value in template.items()}
     if isinstance(template, list):
@@ -133,6 +134,7 @@ def _fill_placeholders(template: Any, resources: Mapping[str, Any]) -> Any:
 
 
 def _summarise_response(response: HttpResponse, path: str, queries: list[str]) -> ResponseSummary:
+    """Summarise a response, with path-specific and volatile parts masked, and list the tables it wrote to."""
     content = b"" if response.streaming else response.content  # streams never end, so are not read
     stable_content = VOLATILE_CONTENT_RE.sub(b"", content).replace(path.encode(), b"PATH")
     headers = sorted((name, value.replace(path, "PATH")) for name, value in response.headers.items())

@@ -108,6 +108,7 @@ def fuzz_operation(fuzz_run: FuzzRun, operation: Any, actor: Actor, examples: in
 
 
 def _get_own_ids(operation: Any, resources: Mapping[str, Any]) -> dict[str, str]:
+    """Return the operation's path parameters, filled with the IDs of the actor's own objects."""
     route = next(
         candidate for candidate in OPERATIONS if candidate.name == API_PREFIX + operation.definition.raw["operationId"]
     )
@@ -123,6 +124,7 @@ def _call_and_roll_back(case: Any) -> Any:
 
 
 def _check_response(fuzz_run: FuzzRun, label: str, call: Callable[[], Any], case: Any) -> None:
+    """Send the request and validate the response, keeping the first failure of each kind per operation."""
     try:
         response = call()
         fuzz_run.status_counts[response.status_code] += 1

@@ -136,6 +136,7 @@ def get_object_kinds(route: Route) -> dict[str, str]:
 
 def has_tenant_object(route: Route) -> bool:
     """Return whether the path identifies an object that another organisation could own."""
+    # A position, draft number or environment name only has meaning within its parent object.
     return bool(set(get_object_kinds(route).values()) - SHARED_KINDS - {"position", "draft", "environment"})
 
 
@@ -150,6 +151,7 @@ def build_path(route: Route, object_ids: Mapping[str, Any] | None) -> str:
 
 
 def _get_nonexistent_id(kind: str) -> Any:
+    """Return an ID in the right format for this kind (slug, number or UUID) that matches no object."""
     if kind in SHARED_KINDS | {"service", "environment", "playbook", "organisation"}:
         return NONEXISTENT_IDS["slug"]
     return NONEXISTENT_IDS.get(kind, NONEXISTENT_IDS["uuid"])

@@ -67,6 +67,7 @@ def iter_api_routes() -> Iterator[Route]:
 
 
 def _to_path_template(prefix: str, entry: URLPattern) -> str:
+    """Return the URL pattern's full path with each parameter written as `{name}`."""
     path = prefix + str(entry.pattern)
     if path.startswith("/^") or "(?P<" in path:  # allauth has the only regex route
         path = path.replace("^", "").replace("$", "").replace("\\", "")

@@ -34,6 +34,7 @@ class AdvisoryHandler(BaseHTTPRequestHandler):
     withdrawn = False
 
     def do_POST(self) -> None:
+        """Respond to a batch query with the override, if set; otherwise only "leaky" has a vulnerability."""
         queries = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["queries"]
         vulnerabilities = {"leaky": {"vulns": [{"id": ADVISORY["id"]}]}}
         self._respond(
@@ -44,6 +45,7 @@ class AdvisoryHandler(BaseHTTPRequestHandler):
         )
 
     def do_GET(self) -> None:
+        """Return the advisory's details, marked as withdrawn if the test asks for it."""
         self._respond(200, {**ADVISORY, **({"withdrawn": "2026-11-01T00:00:00Z"} if self.withdrawn else {})})
 
     def _respond(self, status: int, payload: Any) -> None:
@@ -98,6 +100,7 @@ def test_unauditable_package_is_reported_and_audit_is_incomplete(advisory_server
 
 @pytest.mark.parametrize(
     "bad_response",
+    # (status, body): error statuses, malformed bodies, a redirect, an advisory without an ID and a partial page.
     [
         (500, {}), (429, {}), (200, {}), (200, {"results": []}), (200, b"<html>"), (200, []), (302, {}),
         (200, {"results": [{"vulns": [{}]}]}), (200, {"results": [{"next_page_token": "more"}]}),
@@ -110,6 +113,7 @@ def test_bad_advisory_response_is_never_treated_as_clean(
     advisory_server.response_override = bad_response
     report = dependency_audit.audit_packages([SAFE_PACKAGE])
     assert [finding.level for finding in report.findings] == [NOT_AUDITED]
+    # "sound" is the name of SAFE_PACKAGE.
     assert "sound" in report.findings[0].text
     assert report.exit_code == EXIT_INCOMPLETE
 

@@ -12,9 +12,11 @@ JUSTIFICATION_RE = re.compile(r" B\d{3}( B\d{3})* # \w.{8,}")
 
 
 def test_every_suppression_names_its_rule_and_reason() -> None:
+    # Each is (file name, text after the suppression marker), which must list rule IDs and then a reason.
     suppressions = [
         (name, match[1]) for name in parse_modules() for match in NOSEC_RE.finditer((ROOT / name).read_text())
     ]
+    # Guard against the pattern matching nothing.
     assert len(suppressions) > 5
     assert [suppression for suppression in suppressions if not JUSTIFICATION_RE.fullmatch(suppression[1])] == []
 

@@ -87,6 +87,7 @@ def exercise_provider(provider: Provider, access: ConnectionConfig, attempt: Att
 def _exercise_action(
     provider: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
 ) -> Iterator[str]:
+    """Call each provider method for one action and yield its result or traceback."""
     unreadable = Observation(ObservedState.UNREADABLE, "")
     yield capture_output(lambda: provider.problems(call))
     yield capture_output(lambda: provider.airlock(access, call))
@@ -224,6 +225,7 @@ def assert_no_leak_anywhere(
 
 
 def _dump_tables() -> Iterator[tuple[str, str]]:
+    """Yield (table name, all its rows as text) for every table."""
     with database.cursor() as cursor:
         for table in database.introspection.table_names(cursor):
             cursor.execute(f'SELECT t::text FROM "{table}" t')
@@ -231,6 +233,7 @@ def _dump_tables() -> Iterator[tuple[str, str]]:
 
 
 def _fetch_pages(scenario: Scenario, run: Rollback) -> Iterator[tuple[str, str]]:
+    """Yield (URL, response headers and body) for the pages and API endpoints that show the run or its connections."""
     browser_client, api_client, run_path = (
         browser_for(scenario.ava),
         api_client_for(scenario.rae),

@@ -89,6 +89,7 @@ def test_erasure_removes_personal_data_from_every_table(tenant: Tenant) -> None:
     assert _find_rows_containing("Zelda", EMAIL, PHONE) == []
     with connection.cursor() as cursor:
         cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")  # run the deferred constraint checks
+    # verify_chain returns (entries checked, first fault or None).
     assert verify_chain(tenant.organisation.pk)[1] is None
     run.plan.refresh_from_db()
     assert run.plan.hash == run.plan_hash, "the approved plan hash must survive erasure"
@@ -153,5 +154,6 @@ def _find_rows_containing(*terms: str) -> list[str]:
 
 
 def _get_bytea_values(row: Any) -> list[str]:
+    """Return the row's bytea values, which `to_jsonb` renders as hex strings with a backslash-x prefix."""
     values = json.loads(row).values() if isinstance(row, str) else row.values()
     return [value for value in values if isinstance(value, str) and value.startswith("\\x")]

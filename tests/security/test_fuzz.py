@@ -39,4 +39,5 @@ def test_fuzzed_requests_cause_no_errors_or_undocumented_responses(db: None, tok
     assert not fuzz_run.faults, "\n\n".join(fuzz_run.faults.values())
     assert ROLE or len(fuzz_run.actors) > len(other_roles) / 2, "too few roles were exercised"
     assert {200, 404, 422} <= set(fuzz_run.status_counts), "most requests were rejected before reaching a handler"
+    # The actors' tokens must stay valid throughout, or the run would only test authentication.
     assert 401 not in fuzz_run.status_counts

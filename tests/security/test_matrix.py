@@ -29,6 +29,7 @@ def test_routes_and_access_rules_match_one_to_one() -> None:
     assert [str(route) for route in ROUTES if find_access_rule(route.method, route.name) is None] == [], (
         "Add an access rule to tests/security/table.py."
     )
+    # Conversely, no rule may be left without a route. The gallery routes exist only in demo mode.
     route_keys = {str(route) for route in ROUTES} | {route.name for route in ROUTES} | {"gallery", "gallery_page"}
     assert sorted(set(ACCESS_RULES) - route_keys) == []
 
@@ -138,6 +139,7 @@ def _check_tenant_isolation(route: Route, rule: AccessRule, actor: Actor, tenant
 
 
 def _check_foreign_looks_missing(route: Route, foreign: ResponseSummary, missing: ResponseSummary) -> Iterator[str]:
+    """Check that another tenant's object is denied with exactly the same response as a nonexistent one."""
     yield from _check_response_invariants(route, foreign)
     if foreign.fingerprint != missing.fingerprint:
         yield f"foreign and missing differ: {foreign.status} {foreign.text} / {missing.status} {missing.text}"

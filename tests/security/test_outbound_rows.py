@@ -76,6 +76,7 @@ def submit_url_everywhere(ada: Person, url: str) -> Iterator[tuple[str, Any]]:
 
 @pytest.mark.parametrize("url", UNSAFE_URLS)
 def test_row_38_non_public_url_is_rejected_in_every_field(ada: Person, empty_allowlist: None, url: str) -> None:
+    # Each URL is also in the guard's own test list, unless it embeds the public IP address 93.184.215.14.
     assert url in DISALLOWED_URLS or "93.184.215.14" in url
     ServiceFactory(organisation=ada.organisation, slug="portal")
     for field_label, response in submit_url_everywhere(ada, url):
@@ -108,6 +109,7 @@ class FakeResolver:
         if host.replace(".", "").isdigit():  # already an IP address
             return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (host, port))]
         self.lookups.append(host)
+        # Use each result once, then keep repeating the last. An empty list means that the lookup fails.
         addresses = self.results.pop(0) if len(self.results) > 1 else self.results[0]
         if not addresses:
             raise socket.gaierror("Name or service not known")
@@ -142,6 +144,7 @@ def test_row_39_host_is_resolved_once_per_request_and_ip_is_pinned(
 def test_row_39_unresolvable_host_is_checked_again_on_use(
     internal_server: RawServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # The host does not resolve when it is saved, and resolves to loopback when it is used.
     monkeypatch.setattr(socket, "getaddrinfo", FakeResolver([], ["127.0.0.1"]))
     url = f"http://late.example:{internal_server.port}/"
     egress_policy.validate_url(url)
@@ -236,6 +239,7 @@ def test_row_42_url_check_sends_no_credentials_and_truncates_output(serve: Any, 
     assert not {"authorization", "cookie", "proxy-authorization"} & set(sent_headers)
     assert not result.ok
     assert "inside" not in result.message, "the response body must not be shown"
+    # Each reading is (label, text); the 5,000-character header must have been truncated.
     assert max(len(text) for _, text in result.readings) < MAX_EXCERPT_LENGTH + 100
 
 

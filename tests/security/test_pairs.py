@@ -22,6 +22,7 @@ def test_page_and_operation_allow_the_same_personas() -> None:
     """Compares the rules only; `test_route_enforces_its_access_rule` checks them against the portal."""
     mismatches = []
     for operation, page in EQUIVALENT_PAGES.items():
+        # A page is either "name" (GET) or "POST name".
         method, _, name = page.rpartition(" ")
         api_rule, page_rule = (
             find_access_rule(METHODS[API_PREFIX + operation], API_PREFIX + operation),

@@ -37,6 +37,7 @@ def stream_body(content_type: bytes, *sizes: int) -> tuple[dict[str, Any], int]:
 
 @pytest.mark.parametrize("content_type", [MULTIPART, JSON])
 def test_anonymous_body_is_limited_to_one_megabyte(content_type: bytes) -> None:
+    # Send 20 MB in half-megabyte chunks.
     scope, retained_bytes = stream_body(content_type, *[MEGABYTE // 2] * 40)
     assert retained_bytes == MEGABYTE + 1  # one extra byte marks the body as oversized
     with pytest.raises(RequestDataTooBig):

@@ -73,6 +73,7 @@ def test_row_03_lists_reject_undeclared_query_parameters(ada: Person, query: str
 
 
 def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:
+    """No ORM call may receive request parameters or a dumped schema as positional or `**` arguments."""
     query_methods = {"filter", "exclude", "annotate", "order_by", "get", "update", "create", "extra", "alias"}
     violations = [
         location
@@ -80,6 +81,7 @@ def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:
         if "/simulator/" not in name  # simulators have no database
         for node in list_nodes(tree)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in query_methods
+        # A keyword without a name is a `**` argument.
         for argument in [*node.args, *(keyword for keyword in node.keywords if keyword.arg is None)]
         if any(
             snippet in ast.unparse(argument)
@@ -91,6 +93,7 @@ def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:
 
 
 def test_row_05_every_operation_rejects_protected_fields() -> None:
+    """Each JSON body schema must forbid unknown properties and declare no protected field."""
     permissive_operations = [
         f"{method} {path}"
         for path, methods in SCHEMA["paths"].items()
@@ -102,12 +105,14 @@ def test_row_05_every_operation_rejects_protected_fields() -> None:
 
 
 def _get_body_schemas(operation: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the OpenAPI schemas of an operation's JSON body, resolving `$ref` and `anyOf`."""
     content = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
     refs = [variant["$ref"] for variant in [content, *content.get("anyOf", [])] if "$ref" in variant]
     return [SCHEMA["components"]["schemas"][ref.rpartition("/")[2]] for ref in refs]
 
 
 def test_row_05_form_ignores_undeclared_fields(ada: Person, mallory: Person) -> None:
+    # Set every protected field to the ID of another organisation (Mallory's).
     extra_fields = {name: str(mallory.organisation_id) for name in PROTECTED_FIELDS}
     response = sign_in(ada).post("/profile/details/", {"name": "Ada", "time_zone": "", **extra_fields, "active": ""})
     assert response.status_code == 302
@@ -118,11 +123,13 @@ def test_row_05_form_ignores_undeclared_fields(ada: Person, mallory: Person) -> 
 
 
 def test_row_17_votes_and_attempts_are_each_created_in_one_module() -> None:
+    # The Django admin would be a second way to create them.
     assert "django.contrib.admin" not in django_settings.INSTALLED_APPS
     assert {name: _find_creating_modules(name) for name in ALLOWED_WRITERS} == ALLOWED_WRITERS
 
 
 def _find_creating_modules(model: str) -> set[str]:
+    """Return the modules that instantiate `model` or create it through its manager."""
     create_calls = {
         model,
         *(f"{model}.objects.{verb}" for verb in ("create", "bulk_create", "get_or_create", "update_or_create")),
@@ -237,5 +244,6 @@ def test_row_64_oversized_playbook_is_rejected(ada: Person) -> None:
     content = f"version: 1\nslug: endless\nname: Endless\nsteps:\n{steps}"
     response = make_api_client(ada).post("/api/v1/playbooks", content, content_type="application/yaml")
     assert response.status_code in {413, 422}
+    # The database is still usable after the rejection, and no incident was created.
     assert create_production_environment(ada.organisation)
     assert not Incident.objects.exists()

@@ -97,6 +97,7 @@ def test_row_10_unusual_methods_paths_and_hosts_are_handled_safely(
 
 
 def _is_local_redirect(line: bytes) -> bool:
+    """Return whether a Location header is a path on this site; browsers read a doubled slash as another host."""
     location = line.partition(b":")[2].strip()
     return location.startswith(b"/") and not location.startswith((b"//", b"/\\"))
 
@@ -157,6 +158,7 @@ def test_row_30_invalid_or_excessive_body_length_is_rejected(
 
 def test_row_30_smuggled_request_is_not_served(port: int) -> None:
     smuggled_request = build_request(b"GET", b"/healthz")
+    # With both length headers, a naive server would treat the trailing GET as a second request.
     outer_request = (
         b"POST " + WEBHOOK_PATH + b" HTTP/1.1\r\n" + HOST + b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n"
     )
@@ -180,6 +182,7 @@ def test_row_36_slow_clients_do_not_block_others(port: int) -> None:
     slow_sockets = [socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(100)]
     try:
         for number, sock in enumerate(slow_sockets):
+            # Half of the clients stall before the body, the other half in the middle of the headers.
             sock.sendall(incomplete_request if number % 2 else b"GET / HTTP/1.1\r\nX: ")
         started_at = time.monotonic()
         assert parse_statuses(send_raw(port, build_request(b"GET", b"/accounts/login/"))) == [200]

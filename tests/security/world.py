@@ -132,6 +132,7 @@ def build_tenant(slug: str) -> Tenant:
 
 
 def _create_session(person: Person) -> str:
+    """Sign the person in with their password and return the session cookie's value."""
     CLIENT.cookies.clear()
     CLIENT.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
     return CLIENT.cookies[settings.SESSION_COOKIE_NAME].value
@@ -192,6 +193,8 @@ def _populate(tenant: Tenant, slug: str) -> None:
         settings={"project_id": "prj_1"},
         credentials={"token": "t", "webhook_secret": "a-webhook-secret"},
     )
+    # Keys are object kinds for URL parameters: "question" is an open approval request, "answered" one that the approver
+    # has voted on, and "glass" a break-glass session.
     tenant.object_ids = {
         "person": people["viewer"].pk,
         "somebody": people["responder"].pk,
@@ -259,6 +262,7 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
         until=in_one_hour,
     )
     window = plan_window(environment, by=SYSTEM, name="A release", starts_at=now, ends_at=in_one_hour)
+    # Keys are object kinds for URL parameters: "cover" is the on-call override, "occupancy" the reservation.
     return {"cover": override.pk, "occupancy": reservation.pk, "window": window.pk}
 
 
@@ -410,12 +414,14 @@ def _create_drill_and_postmortem(tenant: Tenant, incident: Incident, playbook: P
     return {
         "drill": Drill.objects.create(**owner_fields, playbook=playbook, day=timezone.localdate()).pk,
         "calendar": Calendar.objects.create(**owner_fields, author=viewer, name="Phone").pk,
+        # Values for URL parameters: "notice" is the time-to-detect metric, and "people" is a picker.
         "measure": "notice",
         "picker": "people",
     }
 
 
 def _create_releases(environment: Environment) -> tuple[Deployment, Deployment]:
+    """Return (a known good release from four days ago, the current release from an hour ago)."""
     good_deployment = DeploymentFactory(
         environment=environment, version="v1", reference="dpl_1", hours_ago=96, good=True
     )

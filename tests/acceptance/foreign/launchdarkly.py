@@ -34,6 +34,7 @@ class FakeLaunchDarkly(FakeProvider):
     def respond(self, entry: JournalEntry) -> FakeResponse:
         if entry.headers.get("authorization") != self.token:
             return _error_response(401, "unauthorized", "Invalid access token")
+        # The path's groups are the project key and the flag key.
         if (match := FLAG_PATH_RE.match(entry.path)) and match[1] == self.project:
             if match[2] not in self.flags:
                 return _error_response(404, "not_found", f"Unknown feature flag key {match[2]}")
@@ -74,6 +75,7 @@ class FakeLaunchDarkly(FakeProvider):
         return FakeResponse(200, self._serialize_flag(key))
 
     def _set_flag(self, entry: JournalEntry, key: str, on: bool) -> None:
+        """Set the flag; only a real change increments its version and is recorded as an effect."""
         if self.flags[key] != on:
             self.flags[key] = on
             self.versions[key] += 1

@@ -73,6 +73,7 @@ class FakePagerDuty(FakeProvider):
         return FakeResponse(202, {"status": "success", "message": "Event processed", "dedup_key": dedup_key})
 
     def _open_incident(self, entry: JournalEntry, title: str, dedup_key: str) -> dict[str, Any] | None:
+        """Open an incident and return it, or return None if an unresolved one has the same deduplication key."""
         if any(
             existing["incident_key"] == dedup_key and existing["status"] != "resolved" for existing in self.incidents
         ):
@@ -139,4 +140,5 @@ class FakePagerDuty(FakeProvider):
 
 
 def _error_response(status: int, code: int, message: str, errors: list[str] | None = None) -> FakeResponse:
+    """Return an error in PagerDuty's format; `code` is PagerDuty's own error number, not the HTTP status."""
     return FakeResponse(status, {"error": {"message": message, "code": code, "errors": errors or []}})

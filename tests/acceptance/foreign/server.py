@@ -161,6 +161,7 @@ class FakeProvider:
         return self._respond_with_fault(handler, entry, fault, response)
 
     def _wait_if_held(self, entry: JournalEntry) -> None:
+        """If a hold is pending and this is a write, signal its arrival and block until the test releases it."""
         with self.lock:
             hold = self.holds.pop(0) if self.holds and self.is_write(entry) else None
         if hold:
@@ -168,11 +169,13 @@ class FakeProvider:
             hold.released.wait(HANG_SECONDS)
 
     def _route_request(self, entry: JournalEntry) -> FakeResponse:
+        # `_read_request` marks paths outside the URL prefix with a leading "!".
         return (
             FakeResponse(404, {"error": "outside of the prefix"}) if entry.path.startswith("!") else self.respond(entry)
         )
 
     def _consume_fault(self, entry: JournalEntry) -> Fault | None:
+        """Return the first matching fault that has uses left, and use it up once."""
         for fault in self.faults:
             if fault.times > 0 and fault.when(entry):
                 fault.times -= 1
@@ -182,6 +185,9 @@ class FakeProvider:
     def _respond_with_fault(
         self, handler: BaseHTTPRequestHandler, entry: JournalEntry, fault: Fault, response: FakeResponse
     ) -> None:
+        """Send the faulty response: a status code, an HTML page, a truncated body, or a reset (after a delay for
+        "hang").
+        """
         kind = fault.kind.removesuffix("_after")
         if kind.isdigit():
             headers = {"Retry-After": fault.retry_after} if fault.retry_after else {}
@@ -200,6 +206,8 @@ class FakeProvider:
 
 
 def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> ThreadingHTTPServer:
+    """Return an HTTP server on the already bound socket that passes every request to the provider."""
+
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         timeout = 70
@@ -229,6 +237,7 @@ def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> Thread
 
 
 def _read_request(handler: BaseHTTPRequestHandler, prefix: str) -> JournalEntry:
+    """Parse a request into a journal entry, stripping the URL prefix; a path without it is marked with "!"."""
     raw = handler.rfile.read(int(handler.headers.get("Content-Length") or 0))
     parts = urlsplit(handler.path)
     has_prefix = parts.path == prefix or parts.path.startswith(prefix + "/")
@@ -262,6 +271,7 @@ def _send_response(handler: BaseHTTPRequestHandler, entry: JournalEntry, respons
 
 
 def _send_truncated(handler: BaseHTTPRequestHandler, response: FakeResponse) -> None:
+    """Send half of the announced body, then reset the connection."""
     payload = response.encode_body() or b"{}"
     handler.send_response(response.status)
     handler.send_header("Content-Type", "application/json")

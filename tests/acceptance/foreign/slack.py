@@ -30,6 +30,7 @@ class FakeSlack(FakeProvider):
             return [str(message["text"]) for message in self.messages]
 
     def is_write(self, entry: JournalEntry) -> bool:
+        """Only plain-text posts count as writes; the portal's own notifications use blocks."""
         return entry.path == "/api/chat.postMessage" and "blocks" not in (entry.body or {})
 
     def respond(self, entry: JournalEntry) -> FakeResponse:

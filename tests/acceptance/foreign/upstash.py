@@ -74,6 +74,8 @@ class FakeUpstash(FakeProvider):
         return "OK"
 
     def _scan(self, entry: JournalEntry, arguments: list[str]) -> list[Any]:
+        """Implement SCAN, returning [next cursor, keys]. The first batch is empty and later ones repeat a key."""
+        # The arguments are the cursor followed by option name and value pairs.
         options = dict(zip((option_name.upper() for option_name in arguments[1::2]), arguments[2::2], strict=True))
         matching_keys = sorted(key for key in self.keys if _matches_glob(key, options.get("MATCH", "*")))
         cursor, size = int(arguments[0]), max(3, int(options.get("COUNT", "10")) // 2)
@@ -100,6 +102,7 @@ class FakeUpstash(FakeProvider):
 
 
 def _parse_commands(entry: JournalEntry) -> list[Any]:
+    """Return the request's Redis commands, from its JSON body (one, or several for a pipeline) or its path."""
     if entry.method == "POST" and isinstance(entry.body, list):
         return entry.body if entry.path == "/pipeline" else [entry.body]
     return [entry.path.strip("/").split("/")]

@@ -94,6 +94,7 @@ class FakeVercel(FakeProvider):
         return _error_response(404, "not_found", "The requested path could not be found")
 
     def _start_switch(self, entry: JournalEntry, project: str, kind: str, target: str) -> FakeResponse:
+        """Start an asynchronous rollback or promotion; return 409 if the target is live or about to be."""
         if project != self.project:
             return _error_response(404, "not_found", "Project not found")
         if target not in self.deployments:
@@ -112,6 +113,7 @@ class FakeVercel(FakeProvider):
             self.live = job.target
 
     def _serialize_project(self, with_job: bool) -> dict[str, Any]:
+        """Return the project with the fields of this API variant; `with_job` adds the status of the last switch."""
         domain = {"environment": "production", "redirect": None, "redirectStatusCode": None, "gitBranch": None}
         alias = [
             {"domain": name, "target": "PRODUCTION", "deployment": {"id": self.live}, **domain}
@@ -139,6 +141,7 @@ class FakeVercel(FakeProvider):
         }
 
     def _serialize_deployment(self, deployment_id: str, id_field: str) -> dict[str, Any]:
+        """Return a deployment; `id_field` names its ID key, which is "uid" in lists and "id" elsewhere."""
         created_ms = 1_780_000_000_000 + 60_000 * list(self.deployments).index(deployment_id)
         return {
             id_field: deployment_id,
