@@ -26,6 +26,7 @@ def _start_and_pause(world: World) -> str:
 def test_paused_run_sends_nothing_and_resumes_where_it_stopped(world: World) -> None:
     rollback_id, commander = _start_and_pause(world), world.people.commander
     effects_while_paused = world.effects()
+    # Only the request that was in flight when the run paused has taken effect.
     assert effects_while_paused == {"flags": FLAGS_OFF[:1]}
     assert commander.get_rollback(rollback_id)["state"] == "paused"
     commander.post(f"/rollbacks/{rollback_id}/pause", {"reason": "Again"}).expect_problem(409)
@@ -38,6 +39,7 @@ def test_paused_run_sends_nothing_and_resumes_where_it_stopped(world: World) -> 
 
 def test_cancelled_run_keeps_applied_changes_and_cannot_resume(world: World) -> None:
     rollback_id, commander = _start_and_pause(world), world.people.commander
+    # A cancellation needs a reason.
     commander.post(f"/rollbacks/{rollback_id}/cancellation", {}).expect_problem(422)
     commander.post(f"/rollbacks/{rollback_id}/cancellation", {"reason": "A fix is out"}).expect_status(201)
     final_rollback = commander.wait_for_rollback(rollback_id, "cancelled")
@@ -52,6 +54,7 @@ def test_proposal_can_be_cancelled(world: World) -> None:
     rollback = world.propose("only-hosting")
     path = f"/rollbacks/{rollback['id']}/cancellation"
     assert world.people.commander.post(path, {"reason": "Not needed"}).expect_status(201)["state"] == "cancelled"
+    # Voting afterwards is a conflict, and the error reports the rollback's state.
     assert world.vote(world.people.founder, rollback).expect_problem(409)["state"]
     assert world.effects() == {}
 
@@ -86,6 +89,7 @@ def test_skipping_step_requires_the_original_approvers(world: World) -> None:
         f"/rollbacks/{rollback_id}/steps/1/skip", {"reason": "Done by hand"}
     ).expect_status(202)
     path = f"/approvals/{skip_request['approval']}/votes"
+    # Neither the requester nor the technical lead is one of the plan's approvers.
     people.commander.post(path, {"decision": "approve"}).expect_problem(403)
     people.technical_lead.post(path, {"decision": "approve"}).expect_problem(403)
     people.founder.post(path, {"decision": "approve"}).expect_status(201)
@@ -101,6 +105,7 @@ def test_skipping_step_requires_the_original_approvers(world: World) -> None:
 def test_adopting_step_requires_evidence_and_second_person(world: World) -> None:
     rollback_id, people = _create_stuck_rollback_id(world), world.people
     path = f"/rollbacks/{rollback_id}/steps/1/mark-done"
+    # A reason without evidence is rejected.
     people.commander.post(path, {"reason": "Done by hand"}).expect_problem(422)
     body = {"reason": "Done by hand", "evidence": "The dashboard shows v2.30.4"}
     adoption_request = people.commander.post(path, body).expect_status(202)
@@ -120,6 +125,7 @@ def test_only_stuck_step_can_be_retried_skipped_or_adopted(finished_rollback: tu
     commander, rollback_id = finished_rollback[0].people.commander, finished_rollback[1]["id"]
     for action in ("retry", "skip", "adoption"):
         body = {"reason": "Why not", "evidence": "None"} if action == "adoption" else {"reason": "Why not"}
+        # Step 1 has finished (409); steps "9" and "one" do not exist (404).
         assert commander.post(f"/rollbacks/{rollback_id}/steps/1/{action}", body).expect_problem(409)["state"]
         commander.post(f"/rollbacks/{rollback_id}/steps/9/{action}", body).expect_problem(404)
         commander.post(f"/rollbacks/{rollback_id}/steps/one/{action}", body).expect_problem(404)

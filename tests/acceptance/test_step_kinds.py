@@ -31,6 +31,7 @@ def test_unobservable_call_with_lost_response_is_never_repeated(make_world: Call
     world = make_world(WorldOptions())
     hook, people = _connect_hook(world), world.people
     world.prepare("flags")
+    # The endpoint applies the request, then resets the connection. Its state cannot be read back.
     hook.inject_fault("reset_after")
     rollback_id = world.start("unobservable")
     stuck_rollback = people.commander.wait_for_rollback(rollback_id, "needs_operator")
@@ -58,10 +59,12 @@ def test_unobservable_call_with_lost_response_is_never_repeated(make_world: Call
 
 
 def test_failed_step_with_compensate_reverts_earlier_changes(world: World) -> None:
+    # Step 1 turns two flags off; step 2, the hosting rollback, is refused and triggers compensation.
     world.vercel.inject_fault("403", times=9)
     final_rollback = world.people.commander.wait_for_rollback(world.start("put-back"))
     assert final_rollback["state"] == "failed", describe_rollback(final_rollback)
     assert final_rollback["compensated"] == [1]
+    # Both flags are turned off and then on again, in either order.
     assert world.effects() == {
         "flags": ["new-share-links off", "milestone-drag off", "milestone-drag on", "new-share-links on"]
     } or sorted(world.flags.effects[2:]) == ["milestone-drag on", "new-share-links on"]
@@ -74,6 +77,7 @@ def test_failed_step_with_compensate_reverts_earlier_changes(world: World) -> No
 def test_failed_check_fails_the_rollback(make_world: Callable[[WorldOptions], World]) -> None:
     world = make_world(WorldOptions(with_site=True)).prepare("hosting", "cache")
     assert world.site
+    # Make the site return 500 for the rollback's target too, so that the health check (step 2) fails.
     world.site.bad_deployments.add(GOOD_RELEASE)
     final_rollback = world.people.commander.wait_for_rollback(world.start("checked"))
     assert final_rollback["state"] == "failed", describe_rollback(final_rollback)
@@ -100,6 +104,7 @@ def test_many_keys_are_deleted_in_batches_exactly_once(make_world: Callable[[Wor
     world.approve(rollback)
     final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    # Only the keys without the "share:" prefix remain.
     assert sorted(world.cache.keys) == ["milestone:7", "session:1", "sharex"]
     deleted_keys = [key for effect in world.cache.effects for key in effect.removeprefix("deleted ").split()]
     assert len(deleted_keys) == len(set(deleted_keys)) == 1300
@@ -108,6 +113,7 @@ def test_many_keys_are_deleted_in_batches_exactly_once(make_world: Callable[[Wor
 
 def test_note_is_written_once_despite_lost_response(make_world: Callable[[WorldOptions], World]) -> None:
     world = make_world(WorldOptions()).prepare("paging")
+    # The first run opens the PagerDuty incident that the note is added to.
     assert world.people.commander.wait_for_rollback(world.start("only-page"))["state"] == "succeeded"
     rollback = world.propose("noted")
     world.pagerduty.inject_fault("reset_after")
@@ -125,6 +131,7 @@ def test_manual_step_waits_for_confirmation(world: World) -> None:
     assert waiting_rollback["steps"][0]["attempts"] == []
     body = {"reason": "Called", "evidence": "Ms Lee answered"}
     adoption = people.commander.post(f"/rollbacks/{rollback_id}/steps/1/mark-done", body).expect_status(202)
+    # Confirming a manual step needs no second approver.
     assert "approval" not in adoption
     final_rollback = people.commander.wait_for_rollback(rollback_id)
     assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
@@ -144,5 +151,6 @@ def test_proposal_without_earlier_good_release_is_rejected(make_world: Callable[
     world.declare()
     response = world.people.commander.post(f"/incidents/{world.incident}/rollbacks", {"playbook": "only-hosting"})
     assert response.expect_problem(422)["field"] == "target"
+    # Registering the same deployment again is a conflict.
     world.people.commander.post("/deployments", only_deployment).expect_problem(409)
     world.close()

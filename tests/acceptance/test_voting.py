@@ -22,6 +22,7 @@ def test_requester_cannot_approve(pending_rollback: WorldAndRollback) -> None:
 def test_requester_cannot_approve_even_with_required_role(pending_rollback: WorldAndRollback) -> None:
     world, body = pending_rollback[0], {"playbook": "only-flags"}
     response = world.people.founder.post(f"/incidents/{world.incident}/rollbacks", body)
+    # The founder may be unable to propose at all; if they can, they must not approve their own proposal.
     assert response.status in {201, 403}
     if response.status == 201:
         world.vote(world.people.founder, response.body).expect_problem(403)
@@ -46,6 +47,7 @@ def test_replanning_voids_existing_approvals(world: World) -> None:
     world.vote(world.people.founder, rollback).expect_status(201)
     replanned = world.people.commander.post(f"/rollbacks/{rollback['id']}/plans").expect_status(201)
     assert replanned["approvals"]["given"] == []
+    # If replanning changed the hash, a vote for the old plan is rejected.
     if replanned["plan_hash"] != rollback["plan_hash"]:
         world.vote(world.people.success_lead, rollback).expect_problem(409)
     assert world.people.founder.get_rollback(rollback["id"])["state"] == "awaiting_approval"
@@ -92,6 +94,7 @@ def test_open_approval_requests_are_listed_for_their_approvers(world: World) -> 
     approval_request = requests_by_hash[rollback["plan_hash"]]
     assert approval_request["html_url"].startswith("http")
     body = {"decision": "approve", "plan_hash": rollback["plan_hash"]}
+    # A vote without the plan hash is rejected.
     world.people.founder.post(f"/approvals/{approval_request['id']}/votes", {"decision": "approve"}).expect_problem(422)
     world.people.founder.post(f"/approvals/{approval_request['id']}/votes", body).expect_status(201)
     world.people.success_lead.post(f"/approvals/{approval_request['id']}/votes", body).expect_status(201)
@@ -115,6 +118,7 @@ def test_data_loss_must_be_accepted_and_service_name_confirmed(world: World) -> 
     rollback = world.propose("only-flags", target=GOOD_RELEASE)
     assert rollback["losses"] == losses
     founder, success_lead = world.people.founder, world.people.success_lead
+    # Every loss must be listed in `accepts`, and `confirm` must be the service's slug.
     assert world.vote(founder, rollback).expect_problem(422)["field"] == "accepts"
     assert (
         world.vote(founder, rollback, accepts=losses[:-1], confirm=world.slug).expect_problem(422)["field"] == "accepts"

@@ -68,6 +68,7 @@ def _run_module(module: str, *arguments: str) -> str:
 
 def _read_versions(lock: Path) -> dict[str, str]:
     """Return the version of each build of a lock for the first of its platforms."""
+    # Each line starts with the platform and "subdir/name-version-build".
     lines = [line.split()[:2] for line in lock.read_text().splitlines()]
     builds = [build.partition("/")[2].rsplit("-", 2) for platform, build in lines if platform == lines[0][0]]
     return {name: version for name, version, _ in builds}

@@ -51,6 +51,7 @@ def iter_violations(tree: ast.Module) -> Iterator[tuple[int, str, str]]:
 
 
 def _get_defined_name(node: ast.AST) -> str | None:
+    """Return the name that a node binds (variable, parameter, alias, attribute, function or class), if any."""
     match node:
         case ast.Name(id=name, ctx=ast.Store()) | ast.arg(arg=name) | ast.alias(asname=name):
             return name

@@ -79,6 +79,7 @@ def _to_module_name(name: str) -> str:
 
 
 def _build_reader(name: str, pattern: re.Pattern[str], is_searched: bool) -> Reader:
+    """Return a reader for the pattern, with up to four words from its source as keywords."""
     words = re.findall(r"[A-Za-z][a-z]{2,}", pattern.pattern)
     return Reader(name, pattern.search if is_searched else pattern.match, tuple(words[:4]))
 
@@ -91,6 +92,7 @@ def _get_text_argument_type(module: str, node: ast.FunctionDef) -> str:
     """Return "str" or "bytes" if the function's only required argument is text, otherwise ""."""
     parameters = [*node.args.posonlyargs, *node.args.args]
     required = parameters[: len(parameters) - len(node.args.defaults)]
+    # A None in `kw_defaults` is a required keyword-only argument.
     if len(required) != 1 or None in node.args.kw_defaults:
         return ""
     if required[0].arg not in TEXT_PARAMETER_NAMES and f"{module}.{node.name}" not in OTHER_TEXT_FUNCTIONS:
@@ -113,11 +115,13 @@ def _find_searched_patterns(module: str, tree: ast.Module) -> Iterator[tuple[str
 
 
 def _list_assigned_names(tree: ast.Module) -> list[str]:
+    """Return the names that the module's top-level statements assign to."""
     target_lists = [getattr(node, "targets", None) or [getattr(node, "target", None)] for node in tree.body]
     return [target.id for targets in target_lists for target in targets if isinstance(target, ast.Name)]
 
 
 def _find_nested_patterns(value: Any) -> Iterator[re.Pattern[str]]:
+    """Yield the compiled string patterns in a value, searching collections recursively."""
     if isinstance(value, re.Pattern) and isinstance(value.pattern, str):
         yield value
     elif isinstance(value, list | tuple | frozenset | set):
@@ -144,6 +148,7 @@ def _find_inline_patterns(tree: ast.Module) -> Iterator[tuple[int, re.Pattern[st
 
 
 def _get_re_function_name(node: ast.Call) -> str:
+    """Return "name" for a call to `re.name(...)`, or an empty string for any other call."""
     called = node.func
     is_re_call = isinstance(called, ast.Attribute) and isinstance(called.value, ast.Name) and called.value.id == "re"
     return called.attr if is_re_call and isinstance(called, ast.Attribute) else ""

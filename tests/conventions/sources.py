@@ -95,6 +95,7 @@ def parse_table_rows(text: str) -> list[list[str]]:
     separator_rows = {
         number for number, cells in enumerate(table) if all(re.fullmatch(r":?-+:?", cell) for cell in cells)
     }
+    # The row above a separator is the header.
     return [
         cells for number, cells in enumerate(table) if number not in separator_rows and number + 1 not in separator_rows
     ]

@@ -48,6 +48,7 @@ def list_commands() -> list[str]:
 
 def parse_command(command: str, values: dict[str, str]) -> CurlCommand:
     """Parse one command, substituting `values` for its variables."""
+    # Matches NAME=$(curl … | jq -r .key); the groups are the variable, the command and the key.
     assigned = ASSIGNMENT_RE.match(command)
     tokens = iter(shlex.split(_substitute(assigned[2] if assigned else command, values)))
     call = CurlCommand(variable=assigned[1] if assigned else "", json_key=assigned[3][1:] if assigned else "")
@@ -122,6 +123,7 @@ def test_every_command_of_the_document_works(scenario: Any) -> None:
 
 
 def _create_tokens(scenario: Any) -> dict[str, str]:
+    """Return the document's token variables, each with a new token for the matching user."""
     partner = PersonFactory(organisation=scenario.rae.organisation, name="Pia", roles=["reliability-partner"])
     people = {
         "COMMANDER": (scenario.rae, "write"),

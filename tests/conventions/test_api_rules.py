@@ -66,6 +66,7 @@ def test_malformed_id_is_rejected_as_not_found(ada: Person) -> None:
         for problem in check_error_response(
             send_request(client, method, fill_path_params(path, value), None if method == "get" else {}),
             404,
+            # A write may reject its empty body before it looks up the ID.
             *([] if method == "get" else [422]),
         )
     ]

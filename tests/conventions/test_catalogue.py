@@ -66,6 +66,7 @@ def test_every_table_requires_organisation_id(db: None) -> None:
     assert [
         name for name, tenant_scoped in project_tables.items() if not tenant_scoped and name not in WITHOUT_ORGANISATION
     ] == []
+    # Conversely, every exempt table must still exist and still have no organisation.
     assert sorted(name for name in WITHOUT_ORGANISATION if project_tables.get(name, True)) == [], (
         "remove these tables from WITHOUT_ORGANISATION"
     )
@@ -78,6 +79,7 @@ def test_every_table_is_unique_on_id_and_organisation(db: None) -> None:
 
 
 def test_foreign_keys_cannot_cross_organisations(db: None) -> None:
+    """A foreign key between tenant tables must start with `organisation_id` on both sides."""
     tenant_scoped = {name for name, is_scoped in get_project_tables().items() if is_scoped}
     cross_tenant_keys = [
         name

@@ -77,7 +77,7 @@ def _iter_subclasses(base: type) -> Iterator[Any]:
 
 
 def get_api_choices(api_field: str) -> set[str]:
-    """Return the choices that the OpenAPI schema lists for a body or query field."""
+    """Return the choices that the OpenAPI schema lists for a body or query field, given as "operation_id field"."""
     operation_id, name = api_field.split()
     document = omit_deprecated(api.get_openapi_schema())
     operation = next(
@@ -99,6 +99,7 @@ def _resolve_ref(schema: Any, document: Any) -> Any:
 
 
 def _iter_enum_values(schema: Any, document: Any) -> Iterator[str]:
+    """Yield a schema's allowed values (enum, examples or const), including those of its variants and items."""
     yield from schema.get("enum", schema.get("examples", []))
     yield from [schema["const"]] if "const" in schema else []
     for subschema in (*schema.get("anyOf", []), *([schema["items"]] if "items" in schema else [])):

@@ -30,6 +30,7 @@ def read_coverage_rows() -> list[CoverageRow]:
 
 
 def test_every_requirement_is_covered() -> None:
+    # The distinct IDs, in order of first appearance, must be exactly the requirements.
     assert list(dict.fromkeys(row.id for row in read_coverage_rows())) == list(load_requirements())
 
 
@@ -40,6 +41,7 @@ def test_playbooks_contain_quoted_text() -> None:
 
 @pytest.mark.parametrize("location", sorted({row.place for row in read_coverage_rows()}))
 def test_every_listed_location_exists(location: str) -> None:
+    """A location is a URL path, a file in the repository, a `bin/portal` command or a built-in playbook's slug."""
     if location.startswith("/"):
         try:
             resolve(location)

@@ -29,6 +29,7 @@ WHERE NOT tgisinternal GROUP BY relname ORDER BY relname
 
 
 def render_rules():
+    """Return the expected content of the rules file: the database's SQL functions, then its triggers by table."""
     with connection.cursor() as cursor:
         cursor.execute(FUNCTIONS_SQL)
         functions = [f"{definition.strip()};\n" for (definition,) in cursor.fetchall()]
@@ -45,5 +46,6 @@ def test_rules_file_matches_the_migrated_database():
     rules = render_rules()
     if os.environ.get("UPDATE_DATABASE_RULES"):
         RULES_FILE.write_text(rules)
+    # Guard against the catalogue query returning nothing.
     assert "FUNCTION public.consume_votes(" in rules
     assert RULES_FILE.read_text() == rules, "Regenerate the file; see this module's docstring."

@@ -91,6 +91,7 @@ def test_templates_code_and_playbooks_are_scanned() -> None:
 
 
 def test_user_facing_text_has_no_deprecated_terms() -> None:
+    # A location is "file" or "file:line"; a string may start with its file's exempt text.
     violations = [
         f"{location}: {term}"
         for location, text in iter_user_facing_text()

@@ -58,6 +58,7 @@ def test_every_relative_link_resolves(path: Path) -> None:
 
 
 def _get_anchors(path: Path) -> set[str]:
+    """Return the URL fragments of a Markdown file's headings."""
     headings = re.findall(r"^#+ (.+)$", path.read_text(), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
@@ -76,6 +77,7 @@ def test_referenced_files_and_functions_exist(path: Path) -> None:
 
 
 def _parse_code_reference(word: str) -> tuple[str, str] | None:
+    """Parse a code span such as `apps/x.py: f()` into (path, function name or ""), or return None."""
     match = CODE_REFERENCE_RE.fullmatch(word.split("::")[0])
     return (match[1], match[2] or "") if match else None
 
@@ -141,6 +143,7 @@ def get_project_commands() -> set[str]:
 
 
 def test_command_reference_lists_exactly_the_project_commands() -> None:
+    # The first cell is `bin/portal NAME …`.
     documented = {
         cells[0].strip("`").split()[1]
         for cells in parse_table_rows(get_section(read_document("reference/commands.md"), "Management commands"))
@@ -186,6 +189,7 @@ def test_generated_tables_are_up_to_date(name: str, mark: str, table: object) ->
 
 
 def test_documented_states_match_transition_tables() -> None:
+    # Each row is (source states, the states they may move to).
     documented: list[tuple[set[str], set[str]]] = []
     for cells in parse_table_rows(get_section(read_document("architecture/run-lifecycle.md"), "States")):
         documented.append((set(find_code_spans(cells[0])), set(find_code_spans(cells[1]))))
@@ -232,6 +236,7 @@ def test_documented_placeholders_match_code() -> None:
 
 def test_documented_lint_codes_match_linter() -> None:
     documented = get_section(read_document("reference/playbooks.md"), "Linter findings")
+    # A lint code is a literal argument of error(), warning() or Finding(); CODE_ARG_INDEX gives its position.
     lint_codes = {
         str(node.args[position].value)
         for name, tree in parse_modules().items()
@@ -259,6 +264,7 @@ def test_documented_playbook_fields_match_schema() -> None:
     }
     schema_fields = set(_iter_schema_fields(schema.json_schema()))
     assert documented - schema_fields == set()
+    # Every schema field must be mentioned somewhere: in a table, a code span or a nested field list.
     assert schema_fields - documented - set(find_code_spans(text)) - _find_nested_fields(text) == set()
 
 
@@ -290,6 +296,7 @@ def test_example_playbooks_parse(text: str) -> None:
 
 
 def test_full_example_playbook_uses_every_field() -> None:
+    # EXAMPLES[1] is the full example in the playbook reference.
     used = set(_iter_keys(yaml.safe_load(EXAMPLES[1]))) | {"with"}
     assert set(_iter_schema_fields(schema.json_schema())) - used - {"description", "P1", "P2", "P3"} == set()
 
@@ -329,6 +336,7 @@ def test_entry_points_listed_in_code_map_exist() -> None:
     entry_points = {
         word.removesuffix("()")
         for cells in parse_table_rows(code_map)
+        # The third column lists the app's entry points.
         for word in find_code_spans(cells[2])
         if word != "lifecycle"
     }

@@ -16,6 +16,7 @@ FORBIDDEN_PATTERNS = {
 
 def test_repository_has_no_forbidden_strings() -> None:
     texts = dict(iter_text_files())
+    # Guard against the scan skipping the project's files.
     assert {"README.md", "pyproject.toml", "rollback_portal/sdk/contract.py"} <= set(texts)
     violations = [
         f"{name}:{text[: match.start()].count(chr(10)) + 1} {label}: {match[0]}"

@@ -15,12 +15,14 @@ PARTIAL_RE = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">
 
 
 def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: Any) -> None:
+    # The object that each stream renders; all others render the incident.
     keys = {"now": scenario.organisation.pk, "rollback": scenario.propose().pk}
     assert {"incident", *keys} <= set(stream.RENDERERS)
     violations = []
     for name, renderer in stream.RENDERERS.items():
         if renderer.render is None:
             continue
+        # "inside" is the internal audience.
         rendered = renderer.render(str(keys.get(name, scenario.incident.pk)), "inside")
         partials = PARTIAL_RE.findall(rendered)
         assert partials, name
@@ -29,6 +31,7 @@ def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: A
             parser = RootElementParser(html)
             if parser.roots != [target] or parser.loose_text:
                 violations.append((name, target, "roots", parser.roots, parser.loose_text))
+            # A form would carry one user's CSRF token to every viewer.
             if parser.forms or "csrf" in html:
                 violations.append((name, target, "a form"))
     assert violations == []

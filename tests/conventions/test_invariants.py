@@ -43,6 +43,7 @@ def test_every_invariant_is_documented() -> None:
 
 
 def test_documented_mechanisms_exist_in_database(db: None) -> None:
+    # The third column names the mechanisms; code spans with a slash are file paths, not database objects.
     documented = {word for cells in read_invariants() for word in find_code_spans(cells[2]) if "/" not in word}
     assert documented - fetch_names(OBJECT_NAMES_SQL) == set()
 
@@ -60,10 +61,12 @@ def test_documented_error_codes_match_migrations() -> None:
     }
     documented = {cells[0] for cells in parse_table_rows(get_section(read_document(DOCUMENT), "Error codes"))}
     assert documented == raised_codes
+    # Every error code must also be cited by an invariant's mechanism.
     assert set(re.findall(r"RG\d{3}", "".join(cells[2] for cells in read_invariants()))) == raised_codes
 
 
 def test_referenced_tests_exist() -> None:
+    # Every invariant must list at least one test.
     assert [cells[0] for cells in read_invariants() if not read_invariant_tests().get(cells[0])] == []
     missing = []
     for name in sorted({name for names in read_invariant_tests().values() for name in names}):

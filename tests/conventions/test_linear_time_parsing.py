@@ -55,12 +55,14 @@ def test_superlinear_growth_is_detected() -> None:
         == "40 times as long for ten times the text"
     )
     assert _describe_slowdown(lambda length: length / 1e3, PROSE, SHORT_LENGTH) == ""
+    # A really quadratic pattern must be slow enough not to be dismissed as negligible.
     assert _measure_cpu_seconds(Reader("bad", re.compile(r"\w+@").search), "a", SHORT_LENGTH) > NEGLIGIBLE_SECONDS
 
 
 def _find_slow_readers(
     text_readers: Iterable[Reader], fragments: Sequence[str], length: int = SHORT_LENGTH
 ) -> list[str]:
+    """Describe each reader that slows down superlinearly on a repeated fragment or one of its own keywords."""
     cases = [
         (reader, fragment)
         for reader in text_readers
@@ -93,6 +95,7 @@ def _describe_slowdown(measure: Callable[[int], float], fragment: str, length: i
 
 
 def _measure_cpu_seconds(reader: Reader, fragment: str, length: int) -> float:
+    """Return the CPU time that the reader takes on `fragment` repeated to `length` characters."""
     text = (fragment * (length // len(fragment) + 1))[:length]
     start = time.thread_time()
     try:

@@ -60,6 +60,7 @@ def test_source_and_tests_are_checked_but_not_migrations(tmp_path: Path, capsys:
     for path in [*paths, "apps/drills/migrations/0001_initial.py"]:
         write_module(tmp_path, path, "\nfound = 1")
     assert naming.main(tmp_path, {}) == 1
+    # The last line of output only points to STYLE.md.
     assert capsys.readouterr().out.splitlines()[:-1] == [
         f"{path}:2: `found`: name what it holds or does" for path in paths
     ]

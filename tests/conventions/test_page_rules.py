@@ -70,6 +70,7 @@ def iter_routes(resolver: Any = None, prefix: str = "/", namespace_prefix: str =
 
 
 def _build_example_path(prefix: str, entry: URLPattern) -> str:
+    """Return the route's path with a sample value for each parameter, chosen by its converter type."""
     if entry.name == "account_reset_password_from_key":
         return "/accounts/password/reset/key/1-x/"
     path = prefix + str(entry.pattern)

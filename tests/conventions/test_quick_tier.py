@@ -70,16 +70,19 @@ def test_changed_apps_run_first_then_the_fastest_files_and_no_system_test(projec
     write(project, "apps/drills/models.py")
     result = run_pytest(project, "--quick")
     assert result.returncode == 0, result.stdout
+    # The drills app changed; the other two files have recorded durations of 1s and 5s.
     assert read_executed_tests(project) == ["test_drills", "test_short", "test_long"]
     assert " 3 passed, 3 deselected " in result.stdout
 
 
 @pytest.mark.parametrize("processes", ["0", "1"], ids=["single process", "xdist"])
 def test_no_test_starts_after_the_deadline_and_the_rest_is_listed(project: Path, processes: str) -> None:
+    # This test runs first and moves the deadline into the past.
     write(project, "tests/drills/test_budget.py", EXHAUST_BUDGET)
     result = run_pytest(project, "--quick", "-n", processes)
     assert result.returncode == 0, result.stdout
     assert not (project / "executed.txt").exists()
+    # The counts are the tests that did not run.
     for expected in ("tests/accounts: 2 of 2", "tests/drills: 1 of 2", "tests/drills (INCOMPLETE)", "tests/stories"):
         assert expected in result.stdout
 
@@ -114,6 +117,7 @@ def test_changes_include_the_commits_of_a_branch_and_uncommitted_files(project: 
 def test_changed_provider_tests_run_before_other_providers() -> None:
     files = ("providers/test_vercel_builds", "providers/test_neon", "drills/test_drills")
     changed_paths = ["apps/providers/adapters/vercel/provider.py"]
+    # Lower runs first: the changed provider, then other providers, then other apps.
     assert [quick.priority(f"tests/{name}.py", changed_paths) for name in files] == [0, 1, 2]
 
 

@@ -55,6 +55,7 @@ def test_hooks_are_called_only_from_app_configs() -> None:
         for path, tree in parse_modules().items()
         for node in list_nodes(tree)
         if isinstance(node, ast.Call)
+        # Match the callee by its full dotted name or by its last part.
         for name in {get_callee(node), get_callee(node).rpartition(".")[2]} & expected_calls
     ]
     assert {name for _, _, name in calls} == expected_calls, "Remove the hook that no app calls."

@@ -28,6 +28,7 @@ def test_only_legacy_beat_tasks_are_unreferenced() -> None:
 
 
 def test_tasks_contain_no_business_logic() -> None:
+    """A task may have at most two statements besides its docstring."""
     long_tasks = [
         f"{name} {task.name}"
         for name, task in _find_tasks()
@@ -37,6 +38,7 @@ def test_tasks_contain_no_business_logic() -> None:
 
 
 def _find_tasks() -> list[tuple[str, ast.FunctionDef]]:
+    """Return (module path, function) for every decorated function in a tasks.py."""
     return [
         (name, node)
         for name, tree in parse_modules().items()

@@ -41,6 +41,7 @@ def _count_node_lines(node: ast.stmt) -> int:
 
 
 def test_no_private_function_is_unused() -> None:
+    """An undecorated private function is unused if its name appears only once in its file."""
     unused = [
         f"{name}:{node.lineno} {node.name}"
         for name, tree in parse_modules().items()

@@ -23,5 +23,6 @@ from tests.strict_templates import unknown_variables
 def test_unknown_variables_are_reported(source, is_reported):
     Template(source).render(Context({"permission": deny("No."), "row": {}, "nothing": None}))
     reported = unknown_variables.copy()
+    # Clear the plugin's list, so that it does not fail this test.
     unknown_variables.clear()
     assert bool(reported) is is_reported

@@ -51,6 +51,7 @@ def test_streamed_fragments_are_discovered() -> None:
 )
 def test_fragment_has_one_root_matching_its_swap_target(target: str, name: str) -> None:
     parser = RootElementParser(re.sub(r"\{%.*?%\}", "", read_template(name), flags=re.DOTALL))
+    # IDs may contain template variables; compare them as "*".
     expected_id = re.sub(r"\{\{.*?\}\}", "*", target)
     assert parser.loose_text == []
     assert len(parser.roots) == 1

@@ -75,8 +75,10 @@ def test_failed_delivery_is_logged_stored_and_retried(
     with caplog.at_level(logging.WARNING, "apps.timeline"):
         assert deliver_anchors() == deliver_anchors() == 0
     status = webhooks.load_state(webhook.url)
+    # `trouble` is the last delivery error, or an empty string.
     assert "returned HTTP 503" in status.trouble
     assert webhooks.count_pending_bytes(webhook.url) > 0
+    # The repeated failure is logged once, and the secret part of the URL is never logged or stored.
     assert caplog.text.count("returned HTTP 503") == 1
     assert "very-secret-path" not in caplog.text + json.dumps(vars(status))
     webhook.status = 204
@@ -93,18 +95,21 @@ def test_private_webhook_url_is_not_called(
     write_anchors(audited_org, 1)
     assert deliver_anchors() == 0
     assert webhook.bodies == []
+    # `trouble` is the last delivery error.
     assert "is not a public host" in webhooks.load_state(webhook.url).trouble
 
 
 def test_unreachable_webhook_does_not_block_others(
     audited_org: Organisation, webhook: WebhookReceiver, settings: Any
 ) -> None:
+    # Take a free port and close it again, so that connections are refused.
     with socket.create_server(("127.0.0.1", 0)) as listener:
         unreachable_url = f"http://127.0.0.1:{listener.getsockname()[1]}/"
     settings.ANCHOR_WEBHOOKS = [unreachable_url, webhook.url]
     write_anchors(audited_org, 2)
     assert deliver_anchors() == 2
     assert len(webhook.bodies) == 2
+    # `trouble` is the last delivery error.
     assert "Could not connect to" in webhooks.load_state(unreachable_url).trouble
 
 
@@ -117,4 +122,5 @@ def test_rotated_anchor_file_is_delivered_from_the_start(
     anchor_file.rename(anchor_file.with_name("older.jsonl"))
     write_anchors(audited_org, 3)
     assert deliver_anchors() == 3
+    # The first two bodies came from the rotated file.
     assert webhook.bodies[2:] == anchor_file.read_bytes().splitlines()

@@ -41,6 +41,7 @@ def read_anchors(anchor_file: Path) -> list[dict[str, Any]]:
 
 
 def get_verify_error() -> str:
+    """Run `audit verify`, which must fail, and return its error message."""
     with pytest.raises(CommandError) as exc_info:
         call_command("audit", "verify")
     return str(exc_info.value)
@@ -78,6 +79,7 @@ def test_anchors_are_a_minute_apart_and_skipped_for_unchanged_chain(
 def test_end_of_run_is_anchored_immediately(audited_org: Organisation) -> None:
     assert write_due_anchors() == 1
     forging.record_events(audited_org, 1)
+    # The argument lists the event kinds that are anchored at once; only the second matches the new event.
     assert write_due_anchors({"test.something_else"}) == 0
     assert write_due_anchors({forging.get_noted_kind().name}) == 1
 
@@ -86,6 +88,7 @@ def test_concurrent_workers_write_each_anchor_once_and_in_order(
     audited_org: Organisation, anchor_file: Path, no_anchor_delay: None
 ) -> None:
     def work(number: int) -> int:
+        """Write any due anchors and return how many; every third call first records a new event."""
         try:
             if number % 3 == 0:
                 forging.record_events(audited_org, 1, f"race {number}")
@@ -110,6 +113,7 @@ def test_restarted_worker_continues_from_end_of_file(
 ) -> None:
     write_due_anchors()
     forging.record_events(audited_org, 1)
+    # Clearing the in-memory index simulates a restart.
     monkeypatch.setattr(writer, "_index_cache", {})
     assert write_due_anchors() == 1
     assert anchors.read_anchors(anchor_file, signatures.load_keys()).errors == []
@@ -167,6 +171,7 @@ def test_rotated_key_signs_and_old_key_still_verifies(
 ) -> None:
     write_due_anchors()
     old_key = settings.ANCHOR_KEY_FILE.read_text().strip()
+    # The first key signs, and the others only verify.
     settings.ANCHOR_KEYS = ["bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=", old_key]
     forging.record_events(audited_org, 1)
     assert write_due_anchors() == 1
@@ -242,6 +247,7 @@ def test_missing_anchored_organisation_is_reported(audited_org: Organisation, an
 
 
 def _tamper_with_second_line(lines: list[str]) -> list[str]:
+    """Change the slug in the second anchor without signing it again."""
     forged_line = lines[1].replace('"slug":"', '"slug":"x')
     return [lines[0], forged_line, *lines[2:]]
 

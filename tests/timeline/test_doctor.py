@@ -21,6 +21,7 @@ def get_findings() -> dict[str, str]:
 
 
 def get_finding_level(substring: str) -> str | None:
+    """Return the level of the first finding that contains `substring`, or None if there is none."""
     return next((level for text, level in get_findings().items() if substring in text), None)
 
 
@@ -40,6 +41,7 @@ def test_overdue_anchor_is_a_warning(audited_org: Organisation, monkeypatch: pyt
 
 def test_unreadable_anchor_file_is_a_warning_and_other_checks_run(audited_org: Organisation, settings: Any) -> None:
     daily_check.run_if_due()
+    # A directory in the file's place makes it unreadable.
     settings.ANCHOR_FILE.mkdir()
     assert (
         get_finding_level(f"Could not read the anchor file {settings.ANCHOR_FILE} (Is a directory)") == doctor.WARNING
@@ -60,6 +62,7 @@ def test_daily_check_result_is_reported(audited_org: Organisation, settings: Any
     write_due_anchors()
     forging.truncate_after(audited_org, 5)
     assert get_finding_level("Audit log verified at") == doctor.OK
+    # Deleting the stored result makes the daily check due again.
     settings.ANCHOR_FOLDER.joinpath("self-check.json").unlink()
     daily_check.run_if_due()
     assert get_finding_level("The latest entries are missing") == doctor.ERROR

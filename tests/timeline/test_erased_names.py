@@ -41,12 +41,14 @@ def erased_person(audited_org: Organisation) -> Person:
 
 def test_chain_verifies_after_erasure_and_reports_redacted_count(erased_person: Person, capsys: Any) -> None:
     organisation = erased_person.organisation
+    # verify_chain returns (entries checked, first fault or None).
     assert verify_chain(organisation.pk)[1] is None
     texts = list(Event.objects.filter(organisation=organisation).order_by("seq").values_list("text", flat=True))
     name = f"Erased user {str(erased_person.pk)[-6:]}"
     assert f"{name} noted a first line" in texts
     assert f"Rollback Portal noted thanks,\n{name}: {str(erased_person.pk)[-12:]}@erased.invalid." in texts
     call_command("audit", "verify")
+    # The two events of the fixture, plus the one that added the person.
     assert "(3 with an erased name)" in capsys.readouterr().out
 
 
@@ -59,7 +61,9 @@ def test_exports_from_before_and_after_erasure_verify_offline(
     erasure.erase(person, by=SYSTEM)
     export_after = export(audited_org, tmp_path / "after.jsonl")
     versions = [json.loads(path.read_text().splitlines()[0])["version"] for path in (export_before, export_after)]
+    # An export that contains redactions uses format version 2.
     assert versions == [1, 2]
+    # verify_record returns (exit code, output).
     assert verify_record(export_before, "--anchors", settings.ANCHOR_FILE)[0] == 0
     exit_code, output = verify_record(export_after, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 0, output
@@ -70,10 +74,12 @@ def test_exports_from_before_and_after_erasure_verify_offline(
 def test_legacy_unsalted_entries_verify_and_can_be_redacted(audited_org: Organisation, tmp_path: Path) -> None:
     person = PersonFactory(organisation=audited_org, name="Ida Noddack")
     forging.remove_salts(audited_org)
+    # verify_chain returns (entries checked, first fault or None).
     assert verify_chain(audited_org.pk)[1] is None
     erasure.erase(person, by=SYSTEM)
     assert verify_chain(audited_org.pk)[1] is None
     export_path = export(audited_org, tmp_path / "whole.jsonl")
+    # The offline verifier exits with 0, and the name is gone.
     assert (verify_record(export_path)[0], "Ida" in export_path.read_text()) == (0, False)
 
 
@@ -121,5 +127,6 @@ def test_erasure_is_rejected_when_chain_is_broken(audited_org: Organisation) -> 
 def test_erasure_setting_alone_does_not_allow_updates(audited_org: Organisation) -> None:
     for assignment in ("text = 'nothing'", "hash = previous_hash", "body = replace(body, 'noted', 'denied')"):
         with pytest.raises(DatabaseError, match="append-only"), transaction.atomic(), connection.cursor() as cursor:
+            # `app.erases` is the flag that the erasure code sets; the trigger must still reject other changes.
             cursor.execute("SELECT set_config('app.erases', 'on', true)")
             cursor.execute(f"UPDATE timeline_event SET {assignment}")

@@ -35,6 +35,7 @@ def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisat
         try:
             with transaction.atomic():
                 record_event(get_noted_kind(), team, by=SYSTEM, what=number)
+                # Roll back every seventh transaction, which must not leave a gap.
                 if number % 7 == 0:
                     raise ZeroDivisionError
         except ZeroDivisionError:
@@ -46,6 +47,7 @@ def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisat
         list(pool.map(write, range(60)))
     seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
     assert seqs == list(range(1, len(seqs) + 1))
+    # verify_chain returns (entries checked, first fault or None).
     assert verify_chain(team.pk)[1] is None
 
 
@@ -60,6 +62,7 @@ def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisat
 def test_audit_log_is_append_only(team: Organisation, statement: str) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic(), connection.cursor() as cursor:
         cursor.execute(statement)
+    # RG011 is the error code of the immutability triggers.
     assert exc_info.value.__cause__.sqlstate == "RG011"  # type: ignore[union-attr]
 
 
@@ -94,4 +97,5 @@ def test_arbitrary_text_can_be_recorded_and_verified(team: Organisation, texts: 
             )
         event.refresh_from_db()
         assert event.seq
+    # verify_chain returns (entries checked, first fault or None).
     assert verify_chain(team.pk)[1] is None

@@ -39,6 +39,7 @@ CHANGE_WITHOUT_EVENT = "RG012"
 
 @pytest.fixture(scope="module")
 def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    """A pool of database connections: one per writer, plus one for a reader."""
     with django_db_blocker.unblock(), race_pool(WRITER_COUNT + 1) as pool:
         yield pool
 
@@ -97,15 +98,19 @@ def test_concurrent_writers_leave_no_gaps_and_a_valid_chain(racer_pool: RacePool
     outcomes = racer_pool.run_simultaneously(
         partial(poll_for_gaps, teams[0], done), *(partial(run_writer, writer_id) for writer_id in range(WRITER_COUNT))
     )
+    # An outcome is truthy if its action succeeded. The first is the reader's poll count; the rest are the writers'
+    # commit counts.
     assert all(outcomes)
     assert outcomes[0].value > 1
     committed = sum(outcome.value for outcome in outcomes[1:])
+    # Every fifth transaction was rolled back.
     assert committed == WRITER_COUNT * EVENTS_PER_WRITER * 4 // 5
     for team in teams:
         expected = initial_counts[team.pk] + committed
         seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
         assert seqs == list(range(1, expected + 1))
         assert ChainHead.objects.get(organisation=team).seq == expected
+        # verify_chain returns (entries checked, first fault or None).
         assert verify_chain(team.pk) == (expected, None)
 
 
@@ -146,6 +151,7 @@ def test_audit_log_stays_valid_under_concurrent_tampering_and_writes(
         outcomes = racer_pool.run_simultaneously(
             *(partial(attack, sql) for sql in attacks), forge, *[partial(write_events, [team], 0)] * (WRITER_COUNT - 4)
         )
+        # The three SQL statements are rejected. The forged insert and the writers succeed, and the chain stays valid.
         assert [outcome.error_code for outcome in outcomes] == [IMMUTABLE] * len(attacks) + [""] * (WRITER_COUNT - 3)
     count = Event.objects.filter(organisation=team).count()
     assert verify_chain(team.pk) == (count, None)
@@ -199,6 +205,7 @@ def test_moving_a_row_never_creates_cross_tenant_reference(racer_pool: RacePool,
         assert bool(refer_outcome) != bool(move_outcome)
         assert collect_error_codes([refer_outcome, move_outcome]) == {FOREIGN_KEY_VIOLATION}
         win_counts["moved" if move_outcome else "referred"] += 1
+    # Both orders must have occurred often enough for the race to be tested.
     assert min(win_counts.values()) >= ROUNDS // 2, win_counts
     for environment in Environment.objects.select_related("service"):
         assert environment.organisation_id == environment.service.organisation_id

@@ -33,6 +33,7 @@ def two_incidents(db: None) -> tuple[Incident, Incident]:
 
 
 def get_tenant_setting() -> str:
+    """Return the organisation ID that row-level security currently applies, or "" if none is set."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT current_setting('app.organisation', true)")
         return cursor.fetchone()[0] or ""
@@ -60,6 +61,7 @@ def test_unfiltered_query_sees_only_current_tenant(two_incidents: tuple[Incident
 
 def test_planner_estimates_that_policy_matches_nearly_all_rows(db: None) -> None:
     """An underestimate compounds with each join, until a sequential scan looks cheaper than an index."""
+    # 1,000 synthetic rows; the planner must expect at least 99% of them to pass the policy.
     rows = f"unnest(array_fill('{uuid4()}'::uuid, ARRAY[1000])) AS found (organisation_id)"
     with connection.cursor() as cursor:
         cursor.execute(f"EXPLAIN SELECT FROM {rows} WHERE {row_security.POLICY_SQL}")
@@ -100,6 +102,7 @@ def test_request_sets_and_clears_tenant(two_incidents: tuple[Incident, Incident]
     tenant_ids: list[str] = []
 
     def capture_tenant(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:
+        """Record the connection's current tenant ID (`walled`) for each query on the incidents table."""
         result = execute(sql, params, many, context)
         if "incidents_incident" in sql:
             tenant_ids.append(context["connection"].connection.walled)
@@ -135,6 +138,7 @@ def test_tenant_is_cleared_when_connection_returns_to_pool(db: None) -> None:
         pg_connection.execute(
             "SELECT set_config('app.organisation', %s, false)", ["00000000-0000-0000-0000-000000000001"]
         )
+        # `walled` is the tenant ID that the portal caches on the connection object.
         pg_connection.walled = "00000000-0000-0000-0000-000000000001"  # type: ignore[attr-defined]
         row_security.reset_pooled_connection(pg_connection)
         assert pg_connection.execute("SELECT current_setting('app.organisation', true)").fetchone() == ("",)
@@ -160,10 +164,12 @@ def test_clearing_tenant_tolerates_lost_connection(transactional_db: None) -> No
 
 def test_account_memberships_are_visible_across_tenants(db: None) -> None:
     local_person, foreign_person = PersonFactory(), PersonFactory()
+    # One user account belongs to both organisations.
     Person.objects.filter(pk=foreign_person.pk).update(user=local_person.user)
     Authenticator.objects.create(user=local_person.user, type=Authenticator.Type.TOTP, data={})
     row_security.set_tenant(local_person.organisation_id)
     assert {person.pk for person in list_active_people(local_person.user)} == {local_person.pk, foreign_person.pk}
+    # Resetting 2FA must notice the other membership, although row-level security hides it.
     with pytest.raises(ApplicationError, match="other organisations"):
         mfa.reset_factors(local_person, by=SYSTEM)
     assert get_tenant_setting() == str(local_person.organisation_id)

@@ -21,6 +21,7 @@ from tests.instance.watching import eventually
 
 
 def get_said_kind() -> EventKind:
+    """Return the `test.said` event kind, registering it if needed."""
     return EVENT_KINDS.get("test.said") or register_event_kind("test.said", "{actor} said {word}")
 
 
@@ -39,6 +40,7 @@ def topic(transactional_db: None) -> Iterator[stream.Topic]:
     stream.register_topic(
         "test-items", concerns=lambda event, key: event.kind == "test.said", serialize_event=lambda event: event.text
     )
+    # Topic(organisation, renderer name, key, audience); "inside" is the internal audience.
     new_topic = stream.Topic(organisation.pk, "test", "key", "inside")
     renders_by_topic[new_topic] = rendered_audiences
     yield new_topic
@@ -56,6 +58,7 @@ def record_word(organisation_id: Any, word: str) -> None:
 
 
 async def wait_for_frame(frames: AsyncIterator[str], predicate: Callable[[str], bool]) -> str:
+    """Return the first frame that matches `predicate`; fail after ten seconds."""
     async with asyncio.timeout(10):
         async for frame in frames:
             if predicate(frame):
@@ -64,6 +67,8 @@ async def wait_for_frame(frames: AsyncIterator[str], predicate: Callable[[str], 
 
 
 def run_async(test_body: Callable[[], Awaitable[None]]) -> None:
+    """Run an async test body in a new event loop, then cancel the hub's background tasks."""
+
     async def run_and_cancel_tasks() -> None:
         try:
             await test_body()
@@ -76,6 +81,7 @@ def run_async(test_body: Callable[[], Awaitable[None]]) -> None:
 
 def test_change_is_rendered_once_and_sent_to_all_viewers(topic: stream.Topic) -> None:
     async def story() -> None:
+        # The topic renders as "<p>{event count} for {audience}</p>"; the lambda is the permission check.
         viewers = [stream._stream_fragments(topic, lambda: True) for _ in range(5)]
         for viewer in viewers:
             await wait_for_frame(viewer, lambda frame: "<p>0" in frame)
@@ -104,6 +110,7 @@ def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monke
     monkeypatch.setattr(psycopg.AsyncConnection, "execute", execute_then_cancel)
 
     async def story() -> None:
+        # asyncio.wait returns (done, pending): at least one hub task must have ended.
         assert (await asyncio.wait(hub.get_hub().tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED))[0]
 
     run_async(story)
@@ -126,6 +133,7 @@ def test_streams_close_gracefully_on_shutdown(topic: stream.Topic) -> None:
         hub.close_all_streams()
         late_stream = stream._stream_fragments(topic, lambda: True)
         async with asyncio.timeout(10):
+            # The open stream just ends; one opened afterwards gets its initial frame and then ends too.
             assert [frame async for frame in open_stream] == []
             assert "<p>0" in "".join([frame async for frame in late_stream])
 
@@ -173,6 +181,7 @@ def test_viewer_receives_only_changed_partials(topic: stream.Topic) -> None:
     for viewer in (early, late):
         viewer.enqueue_changes(2, Fragment(new_head + main + sidebar))
         viewer.enqueue_changes(3, Fragment(new_head + main + sidebar))
+    # Frames are (sequence number, HTML). Unchanged partials are omitted, and update 3 changes nothing.
     assert drain_frames(early) == [(1, new_head), (2, sidebar)]
     assert drain_frames(late) == [(1, new_head + main)]
 
@@ -182,6 +191,7 @@ def build_partial(name: str, text: str) -> str:
 
 
 def drain_frames(viewer: hub.Viewer) -> list[tuple[int | None, str] | None]:
+    """Remove and return the viewer's queued (sequence number, HTML) frames; None marks the end of the stream."""
     return [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
 
 
@@ -201,6 +211,7 @@ def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stre
             while len(received) < count:
                 frame = await wait_for_frame(frames, lambda frame: frame.startswith("id: "))
                 id_line, data_line = frame.split("\n")[:2]
+                # Strip the "id: " and "data: " prefixes.
                 received.append((int(id_line[4:]), data_line[6:]))
 
         # Ten events are replayed in pages of three, then five more arrive live.
@@ -226,6 +237,7 @@ def test_slow_viewer_is_disconnected(topic: stream.Topic) -> None:
         for seq in range(hub.MAX_QUEUED_FRAMES + 5):
             viewer.enqueue(seq, "x")
         frames = [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
+        # None in the queue ends the viewer's stream.
         assert frames[-1] is None or None in frames
         hub.get_hub()
 
@@ -239,6 +251,7 @@ def test_stream_ends_when_permission_is_revoked(topic: stream.Topic) -> None:
         frames = stream._stream_fragments(topic, lambda: allowed[0])
         await wait_for_frame(frames, lambda frame: "<p>0" in frame)
         allowed[0] = False
+        # Recording that a role was revoked makes the stream check its permission again.
         revocation_kind = EVENT_KINDS.get("role.taken") or register_event_kind("role.taken", "x")
 
         def withdraw() -> None:
@@ -250,6 +263,7 @@ def test_stream_ends_when_permission_is_revoked(topic: stream.Topic) -> None:
                 )
 
         await sync_to_async(withdraw)()
+        # The stream must end before the timeout.
         async with asyncio.timeout(6):
             async for _ in frames:
                 pass

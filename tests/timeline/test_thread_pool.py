@@ -43,6 +43,7 @@ def test_healthz_responds_while_all_threads_wait_for_database(team: Organisation
         return bool(cursor.fetchone() == (MAX_CONCURRENT_REQUESTS,))
 
     with run_server() as port, transaction.atomic(), connection.cursor() as cursor:
+        # Token authentication now blocks, so each API request occupies a pool thread.
         cursor.execute(f"LOCK TABLE {token_table}")
         http_connections = [HTTPConnection("127.0.0.1", port, timeout=10) for _ in range(MAX_CONCURRENT_REQUESTS + 1)]
         for http_connection in http_connections:

@@ -70,6 +70,7 @@ def test_intact_export_verifies(full_export: Path, settings: Any) -> None:
 def test_deprecated_script_name_keeps_its_status_word(full_export: Path) -> None:
     deprecated_command = (sys.executable, "-I", "-S", str(SCRIPT.with_name("verify-record")))
     exit_code, output = verify_record(full_export, command=deprecated_command)
+    # The old script prints "WHOLE" where the new one prints "OK".
     assert (exit_code, output.split()[0]) == (0, "WHOLE")
 
 
@@ -81,6 +82,7 @@ def test_partial_export_reports_its_range_and_is_checked_against_anchors(
     events = list(Event.objects.filter(organisation=audited_org).order_by("seq"))
     anchored_seq = json.loads(settings.ANCHOR_FILE.read_text())["seq"]
     partial_export = tmp_path / "part.jsonl"
+    # The period starts at record 5 and ends just before the last record.
     partial_export.write_text("".join(iter_lines(audited_org, events[4].recorded_at, events[-1].recorded_at)))
     exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 0, output
@@ -105,6 +107,7 @@ def test_empty_period_exports_no_records_and_inverted_period_is_rejected(
 ) -> None:
     path = tmp_path / "none.jsonl"
     call_command("audit", "export", "--organisation", audited_org.slug, "--output", str(path), "--until", "2001-01-01")
+    # The file has only a header, and verification exits with 0.
     assert [json.loads(line)["records"] for line in path.read_text().splitlines()] == [0]
     assert verify_record(path)[0] == 0
     with pytest.raises(CommandError, match="later than --until"):
@@ -134,6 +137,7 @@ def test_signatures_are_checked_when_cryptography_is_installed(full_export: Path
 
 
 def _tamper_with_text(lines: list[str]) -> list[str]:
+    """Change the text of record 5 without updating its hash (line 0 is the header)."""
     entry = json.loads(lines[5])
     entry["body"] = entry["body"].replace("noted line", "denied line")
     assert entry != json.loads(lines[5])
@@ -170,6 +174,7 @@ def test_tampered_export_reports_first_bad_record(
     full_export.write_text("".join(line + "\n" for line in tamper(lines)))
     exit_code, output = verify_record(full_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 1
+    # `last` is the first of the two records that the truncation cases drop.
     assert re.search(error_pattern.format(slug=audited_org.slug, last=len(lines) - 2), output), output
 
 
@@ -183,6 +188,7 @@ def test_fully_rewritten_chain_is_detected_by_anchor(
     write_due_anchors()
     forging.rewrite(audited_org, anchored_seq + 1, "nothing happened")
     forged_export = export(audited_org, tmp_path / "forged.jsonl")
+    # Without anchors, the rewritten chain verifies (exit code 0).
     assert verify_record(forged_export)[0] == 0
     exit_code, output = verify_record(forged_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 1
@@ -200,9 +206,11 @@ def test_missing_and_unreadable_anchors_are_reported(
     export_path = export(audited_org, tmp_path / "export.jsonl")
     lines = settings.ANCHOR_FILE.read_text().splitlines(keepends=True)
     assert verify_record(export_path, "--anchors", settings.ANCHOR_FILE)[0] == 0
+    # Remove the second anchor.
     settings.ANCHOR_FILE.write_text("".join(lines[:1] + lines[2:]))
     exit_code, output = verify_record(export_path, "--anchors", settings.ANCHOR_FILE)
     assert (exit_code, "line 2" in output, "lines are missing" in output) == (1, True, True), output
+    # Replace it with invalid JSON.
     settings.ANCHOR_FILE.write_text("".join(lines[:1]) + "{\n")
     exit_code, output = verify_record(export_path, "--anchors", settings.ANCHOR_FILE)
     assert (exit_code, "line 2" in output, "is not valid JSON" in output) == (1, True, True), output
@@ -220,6 +228,7 @@ def test_all_organisations_can_be_exported_to_one_file(audited_org: Organisation
     exit_code, output = verify_record(path, "--anchors", settings.ANCHOR_FILE, "--all")
     assert exit_code == 0, output
     assert "from 2 organisations" in output
+    # An export of one organisation verifies, unless --all demands every anchored organisation.
     single_export = export(other_org, settings.ANCHOR_FILE.with_name("alone.jsonl"))
     assert verify_record(single_export, "--anchors", settings.ANCHOR_FILE)[0] == 0
     exit_code, output = verify_record(single_export, "--anchors", settings.ANCHOR_FILE, "--all")

@@ -30,6 +30,7 @@ def document(rae) -> Document:
 
 
 def test_correction_reclassifies_line(rae, document):
+    # Line 7 is the third step, “The shop sells bread.”
     document_import.correct(document, by=rae, line=7, correction="background")
     document.refresh_from_db()
     draft = Revision.objects.get(document=document, playbook__slug="shop-rollback")
@@ -66,6 +67,7 @@ def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
 
 def test_toggling_procedure_heading_adds_or_removes_draft(rae, document):
     assert document_import.list_drafts(document)[0].playbook.slug == "shop-rollback"
+    # Line 9 is the “Data” heading: first treat it as a separate procedure, then as a step.
     document_import.correct(document, by=rae, line=9, correction="procedure")
     assert {revision.playbook.slug for revision in document_import.list_drafts(document)} >= {"shop-rollback-data"}
     assert len(document_import.list_drafts(document)) == 2
@@ -78,6 +80,7 @@ def test_correction_never_overwrites_editor_changes(rae, document):
     edited_text = draft.content.replace("Open the shop", "Open the shop and look")
     lifecycle.revise(draft, by=rae, content=edited_text, edits=draft.edits)
     with pytest.raises(ApplicationError, match="has changed since the import"):
+        # The correction "out" leaves a line out of the draft.
         document_import.correct(document, by=rae, line=7, correction="out")
     draft.refresh_from_db()
     assert draft.content == edited_text
@@ -85,6 +88,7 @@ def test_correction_never_overwrites_editor_changes(rae, document):
 
 def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, document):
     with pytest.raises(ForbiddenError):
+        # Ivo can only read playbooks. The correction "out" leaves a line out of the draft.
         document_import.correct(document, by=ivo, line=7, correction="out")
     with pytest.raises(InvalidInputError, match="Nothing was changed"):
         document_import.correct(document, by=rae, line=7, correction="hosting.destroy")
@@ -117,6 +121,7 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
 def test_last_step_cannot_be_removed(rae):
     document = document_import.create_from_upload(rae.organisation, by=rae, data=b"# Way back\n\n1. Go back\n")
     with pytest.raises(InvalidInputError, match="No steps found"):
+        # Line 3 is the only step, and "out" would leave it out.
         document_import.correct(document, by=rae, line=3, correction="out")
 
 

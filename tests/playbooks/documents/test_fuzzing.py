@@ -49,6 +49,7 @@ def test_any_text_is_rejected_or_yields_round_trippable_drafts(text: str) -> Non
 @settings(max_examples=100, deadline=5_000)
 def test_no_sentence_is_lost(pieces: list[str], positions: list[int]) -> None:
     """Every sentence ends up in a draft, or the import report flags its line as left out."""
+    # Plant sentences, each with a unique marker word, at random positions.
     for number, position in enumerate(positions):
         pieces.insert(position, f"\nTell operator{number}x of it.\n")
     try:
@@ -58,6 +59,7 @@ def test_no_sentence_is_lost(pieces: list[str], positions: list[int]) -> None:
     drafts = "".join(map(to_yaml, import_result.drafts))
     for entry in import_result.entries:
         for word in re.findall(r"operator\d+x", import_result.source.lines[entry.line - 1]):
+            # `became` is the line's outcome in the import report.
             assert word in drafts or entry.became in (LineOutcome.KEPT, LineOutcome.DECISION), entry
 
 

@@ -143,6 +143,7 @@ def test_approvals_are_imported_per_severity_and_procedure() -> None:
     for slug in ("vercel-deployment-rollback", "convex-backend-rollback", "environment-variable-rollback"):
         definition = get_draft("derrimut", slug)
         assert definition.approvals_for("P0").needs_no_approval
+        # `told_after` lists the roles that are notified instead of asked for approval.
         assert definition.approvals_for("P0").told_after == ("engineering-lead", "cto", "on-call-engineer")
         assert definition.approvals_for("P1").all_of == ("engineering-lead",)
     restore = get_draft("derrimut", "database-restore-from-backup")
@@ -167,6 +168,7 @@ def test_decision_rules_are_assigned_to_their_procedures() -> None:
     }
     assert rules["blue-green-deployment-rollback"] == ["> 50% users affected"]
     assert len(rules["feature-flag-rollback"]) == 3
+    # `wrong` lists the impact types that a rule applies to.
     assert [rule.wrong for rule in get_draft("derrimut", "database-restore-from-backup").decisions] == [("data",)]
 
 
@@ -180,6 +182,7 @@ def test_playbook_pasted_from_web_page_keeps_phone_numbers() -> None:
 
 def test_unknown_approver_role_is_flagged_for_decision() -> None:
     text = "# Rollback\n\n## Who needs to approve\nThe CTO and the payments lead approve.\n\n## Steps\n1. Go back\n"
+    # Exactly one line has the outcome (`became`) “needs a decision”.
     (entry,) = (
         line_entry for line_entry in import_document(text.encode()).entries if line_entry.became is LineOutcome.DECISION
     )

@@ -34,6 +34,7 @@ def test_printed_playbook_reimports_with_same_content(name: str) -> None:
     import_result = import_document(to_markdown(definition, origin="revision 7, published 18 August 2026").encode())
     assert import_result.exact
     assert [content_hash(draft) for draft in import_result.drafts] == [content_hash(definition)]
+    # `became` is each line's outcome in the import report.
     assert {entry.became for entry in import_result.entries} == {LineOutcome.UNDERSTOOD}
 
 
@@ -115,6 +116,7 @@ def test_message_containing_code_fences_round_trips(rae) -> None:
 
 
 def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
+    """Rae edits playbooks; Sam is a stakeholder (403), and Mallory belongs to another organisation (404)."""
     revision = RevisionFactory(organisation=mavericks, published=True)
     url = "/api/v1/playbooks/portal-release-rollback/revisions/1"
     client = api_client_for(rae)
