@@ -21,6 +21,7 @@ from tests.html import compact_html
 
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
+    # An empty rule grants the request at once, leaving the founder to acknowledge it afterwards.
     (acknowledgement,) = team.request_approval({}, acknowledgement_roles=["founder"]).pending_acknowledgements.all()
     # RG011: the row is immutable and cannot be deleted.
     changes: list[dict[str, Any]] = [{"person": team.cleo}, {"due_at": database_now()}, {"reason": "x"}]
@@ -69,6 +70,7 @@ def test_acknowledging_is_owner_only_and_idempotent(team: Any) -> None:
 def test_overdue_event_is_recorded_once_for_active_people(team: Any) -> None:
     ava_ack, cleo_ack = create_acknowledgements(team, acknowledgement_minutes=0.0001)
     Person.objects.filter(pk=team.cleo.pk).update(active=False)
+    # process_deadlines() returns how many deadlines it handled: Ava's on the first call, then none. Cleo is inactive.
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     (event,) = Event.objects.filter(kind=events.ACKNOWLEDGEMENT_OVERDUE.name)
     assert event.text == "Acknowledgement from Ava is overdue: Do it"

@@ -42,6 +42,7 @@ def team(db: None) -> Any:
 
 @pytest.fixture
 def ada(team: Any) -> Any:
+    """An administrator."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])
 
 
@@ -59,6 +60,7 @@ def portal(team: Any) -> None:
 
 
 def get_preview(team: Any, environment: Any = None, **params: Any) -> approver_preview.ApproverPreview:
+    """Build the approver preview for the query parameters `params`."""
     return approver_preview.build_preview(team, approver_preview.parse_query(team, params, environment))
 
 
@@ -88,6 +90,7 @@ def test_preview_lists_approvers_and_contacts_per_slot(team: Any, production: An
 def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
     preview = get_preview(team, production, procedure="portal-rollback")
+    # An empty gap means that the slot (Founder) can be filled.
     assert [slot.gap for slot in preview.slots] == ["", "This role has no members."]
     assert not preview.is_satisfiable
     assert preview.blocking_requesters == ()
@@ -128,6 +131,7 @@ def test_substitutes_are_listed_but_do_not_close_gap(team: Any, production: Any,
 
 
 def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada: Any) -> None:
+    # "told_after" lists the roles that are notified afterwards and must acknowledge.
     create_rule(team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"], "told_after": ["cto"]})
     PersonFactory(organisation=team, name="Helena", roles=["cto"])
     preview = get_preview(team, severity="P0")
@@ -137,6 +141,7 @@ def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada
 def test_escalation_policy_comes_from_strictest_rule_that_has_one(
     team: Any, ada: Any, production: Any, portal: None
 ) -> None:
+    # The rule input calls its escalation levels "ladder".
     levels = [{"minutes": 5, "roles": ["on-call-engineer"]}, {"minutes": 15, "roles": ["cto", "founder"]}]
     create_rule(team, by=ada, rule_input={"name": "Escalation", "any_of": ["cto", "founder"], "ladder": levels})
     preview = get_preview(team, production, procedure="portal-rollback")
@@ -167,6 +172,7 @@ def test_foreign_and_inactive_people_are_excluded(team: Any, production: Any, po
     ],
 )
 def test_slots_are_matched_to_distinct_people(eligible: list[list[str]], unfilled_indexes: list[int]) -> None:
+    """`eligible` lists the people who could fill each slot. One person can fill only one slot."""
     assert find_unfillable_slots(eligible) == unfilled_indexes
 
 
@@ -183,6 +189,7 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     body = client.get(
         "/api/v1/eligible-approvers?procedure=portal-rollback&severity=P1&service=portal&environment=production"
     ).json()
+    # In the API, "possible" is whether every slot can be filled, "because" the explanation, and "seats" the slots.
     assert (body["possible"], body["because"]) == (
         False,
         "Founder and Client Success Lead must approve: required by “Portal rollback, revision 1”.",

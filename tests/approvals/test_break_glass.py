@@ -35,6 +35,7 @@ __all__ = ["scenario"]
 
 
 def get_sqlstate(exc_info: Any) -> str:
+    """Return the Postgres SQLSTATE of the database error caught by `pytest.raises`."""
     return getattr(exc_info.value.__cause__, "sqlstate", "")
 
 
@@ -69,6 +70,7 @@ def enabled_team(team: Any) -> Any:
 def test_database_rejects_break_glass_when_disabled(team: Any) -> None:
     with pytest.raises(DatabaseError) as exc_info:
         insert_break_glass(team)
+    # RG015 is the trigger's SQLSTATE for a break-glass violation.
     assert get_sqlstate(exc_info) == "RG015"
 
 
@@ -81,6 +83,7 @@ def test_database_forces_thirty_minute_duration(enabled_team: Any) -> None:
 
 
 def test_database_allows_only_early_end_and_review_updates(enabled_team: Any) -> None:
+    """The triggers raise RG011 for an immutable row and RG015 for a break-glass violation."""
     row = insert_break_glass(enabled_team)
     for changes in ({"reason": "x"}, {"ends_at": row.ends_at + timedelta(seconds=1)}, {"person": enabled_team.ava}):
         with pytest.raises(DatabaseError) as exc_info:
@@ -234,6 +237,7 @@ def test_review_by_another_person_allows_reuse(enabled_team: Any, kind: str) -> 
     with pytest.raises(InvalidInputError):
         lifecycle.review(break_glass, by=enabled_team.ava, text=" ")
     reviewed = lifecycle.review(break_glass, by=enabled_team.ava, text="It was right")
+    # Reviewing an active session also ends it, and it cannot be reviewed twice.
     assert (reviewed.reviewed_by, reviewed.ends_at) == (enabled_team.ava, reviewed.reviewed_at)
     with pytest.raises(ApplicationError):
         lifecycle.review(break_glass, by=enabled_team.cleo, text="Again")
@@ -252,6 +256,7 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
     }
     for approval_request in (valid_request, *mismatched_requests.values()):
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
+    # try_consume_votes() returns "" on success, or the SQLSTATE RG018 if approvals are missing.
     assert try_consume_votes(valid_request) == ""
     for case, approval_request in mismatched_requests.items():
         assert try_consume_votes(approval_request) == "RG018", case
@@ -266,11 +271,13 @@ def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team
 
 
 def test_break_glass_link_cannot_be_cleared_or_set_after_decision(enabled_team: Any) -> None:
+    """The trigger raises RG011 (immutable row) in both cases."""
     break_glass, approval_request = insert_break_glass(enabled_team), enabled_team.request_approval()
     ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=None)
     assert get_sqlstate(exc_info) == "RG011"
+    # An empty rule grants the request immediately.
     decided = enabled_team.request_approval({})
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         ApprovalRequest.objects.filter(pk=decided.pk).update(break_glass=break_glass)
@@ -281,6 +288,7 @@ def test_concurrent_opens_create_one_session(enabled_team: Any) -> None:
     actions = [partial(lifecycle.open_session, enabled_team.environment, by=enabled_team.rae, reason="x")] * 8
     with race_pool(8) as pool:
         outcomes = pool.run_simultaneously(*actions)
+    # One of the eight calls succeeds; the rest see its session as unreviewed.
     assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"review_missing"})
     assert BreakGlass.objects.count() == 1
 
@@ -334,6 +342,7 @@ def test_api_lists_reviews_and_disables_break_glass(enabled_team: Any, kind: str
     break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     client = make_api_client(enabled_team.ava, "write")
     (item,) = client.get("/api/v1/break-glass").json()["items"]
+    # "started" lists the requests that were started under this session.
     assert (item["id"], item["reviewed_at"], len(item["started"])) == (str(break_glass.pk), None, 1)
     path = f"/api/v1/break-glass/{break_glass.pk}/review"
     assert make_api_client(enabled_team.rae, "write").post(path, {"review": "x"}, "application/json").status_code == 403
@@ -364,6 +373,7 @@ def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) 
             approval_request.refresh_from_db()
             assert (bool(start_outcome), bool(vote_outcome)) in {(True, False), (False, True)}
             assert approval_request.state == "granted"
+            # The request is linked to a session, and needs acknowledgements, only if break-glass won.
             assert (
                 (approval_request.break_glass_id is not None)
                 == bool(start_outcome)
@@ -374,4 +384,5 @@ def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) 
             if start_outcome:
                 assert vote_outcome.error_code == "decided"
                 lifecycle.review(start_outcome.value, by=enabled_team.cleo, text="Right")
+    # Both orderings must actually have occurred.
     assert min(win_counts.values()) >= 2, win_counts

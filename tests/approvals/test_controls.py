@@ -39,15 +39,18 @@ def team(db: None) -> Organisation:
 
 @pytest.fixture
 def ada(team: Any) -> Person:
+    """An administrator who is also an incident commander."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin", "incident-commander"])
 
 
 @pytest.fixture
 def carl(team: Any) -> Person:
+    """The CTO, who can act as the second approver."""
     return PersonFactory(organisation=team, name="Carl", roles=["cto"])
 
 
 def approve_control_change(team: Organisation, person: Person) -> None:
+    """Approve the organisation's only open control change request as `person`."""
     approval_request = ApprovalRequest.objects.get(organisation=team, kind="control.change", state="open")
     vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
 
@@ -57,6 +60,7 @@ def get_role(team: Organisation, slug: str) -> Role:
 
 
 def get_or_create_helper(team: Organisation) -> Person:
+    """Return the person named "Helper", a stakeholder with no approval rights to begin with."""
     return Person.objects.filter(organisation=team, name="Helper").first() or PersonFactory(
         organisation=team, name="Helper", roles=["stakeholder"]
     )
@@ -69,6 +73,7 @@ def helper_can_approve(team: Organisation) -> bool:
 
 
 def get_or_create_rule(team: Organisation) -> Rule:
+    """Return the rule "Two", which requires the CTO and a founder to start a rollback."""
     return Rule.objects.filter(organisation=team, name="Two").first() or Rule.objects.create(
         organisation=team, name="Two", kinds=["rollback.start"], required_approvers={"all_of": ["cto", "founder"]}
     )
@@ -172,6 +177,7 @@ def test_scoped_approver_counts_as_second_approver(team: Any, ada: Any) -> None:
     changes.set_grant(get_role(team, "auditor"), service, permission_codes=["approve"], by=SYSTEM)
     carl = PersonFactory(organisation=team, name="Carl", roles=["auditor"])
     existing_rule = get_or_create_rule(team)
+    # The rule stays active until Carl approves its retirement.
     assert rule_lifecycle.retire_rule(existing_rule, by=ada).active
     approve_control_change(team, carl)
     assert not get_or_create_rule(team).active
@@ -224,6 +230,7 @@ def test_service_token_cannot_add_approver(team: Any, ada: Any, carl: Any) -> No
 def test_api_and_page_show_pending_change(team: Any, ada: Any, carl: Any) -> None:
     existing_rule = get_or_create_rule(team)
     response = make_api_client(ada).post(f"/api/v1/rules/{existing_rule.pk}/retirement", {}, "application/json")
+    # "waits_for" lists the pending approvals; the rule stays active until they are given.
     assert (response.json()["active"], response.json()["waits_for"][0]["who"]) == (True, "Carl")
     page = sign_in(ada).get("/rules/").content.decode()
     assert "Pending changes" in page

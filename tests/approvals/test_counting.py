@@ -88,6 +88,7 @@ REVOCATIONS: list[Callable[[Any], Any]] = [
 def test_vote_stops_counting_when_voter_loses_eligibility(
     team: Any, fully_voted_request: ApprovalRequest, revoke: Callable[[Any], Any]
 ) -> None:
+    # "" means that the votes suffice; SQLSTATE RG018 means that approvals are missing.
     assert try_consume_votes(fully_voted_request) == ""
     revoke(team)
     assert try_consume_votes(fully_voted_request) == "RG018"
@@ -140,6 +141,7 @@ def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
     approval_request = team.request_approval({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
     insert_vote(approval_request, sam, approval_request.slots.get())
+    # RG018: approvals are missing.
     assert try_consume_votes(approval_request) == "RG018"
     permission = permissions.may_vote(sam, team.request_approval({"all_of": ["stakeholder"]}), now=database_now())
     assert permission.reason == "As Stakeholder, you do not have permission to approve or reject here."
@@ -153,6 +155,7 @@ def test_vote_requires_permission_named_by_request(team: Any, permission: str) -
     slot = approval_request.slots.get()
     assert permissions.find_slot(tess, approval_request) is None
     insert_vote(approval_request, tess, slot)
+    # RG018 means that approvals are missing; "" (below) means that the votes suffice.
     assert try_consume_votes(approval_request) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
     other_request = team.request_approval({"any_of": ["technical-lead", "cto"]}, required_permission=permission)
@@ -180,6 +183,7 @@ def test_environment_permission_counts_only_in_that_environment(
     scoped_request, unscoped_request = team.request_approval(rule), team.request_approval(rule, environment=None)
     for approval_request in (scoped_request, unscoped_request):
         insert_vote(approval_request, scoped_approver, approval_request.slots.get())
+    # "" means that the votes suffice; RG018 means that approvals are missing.
     assert (try_consume_votes(scoped_request), try_consume_votes(unscoped_request)) == ("", "RG018")
     assert permissions.find_slot(scoped_approver, team.request_approval(rule))
     assert not permissions.find_slot(scoped_approver, team.request_approval(rule, environment=None))
@@ -189,6 +193,7 @@ def test_environment_permission_counts_only_in_that_environment(
 
 
 def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
+    """try_consume_votes() returns "" if the votes suffice, or the SQLSTATE RG018 if approvals are missing."""
     approval_request = team.request_approval()
     with transaction.atomic():
         ApproverSlot.objects.create(
@@ -206,11 +211,13 @@ def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
 
 
 def add_substitute(person: Person, slug: str) -> Substitute:
+    """Make `person` a backup approver for the role with this slug."""
     role = Role.objects.get(organisation=person.organisation, slug=slug)
     return Substitute.objects.create(organisation=person.organisation, role=role, person=person)
 
 
 def test_substitute_vote_counts_only_after_due_time(team: Any) -> None:
+    """try_consume_votes() returns "" if the votes suffice, or the SQLSTATE RG018 if approvals are missing."""
     add_substitute(team.ada, "founder")
     not_due_request = team.request_approval({"all_of": ["founder"]}, due_minutes=5)
     insert_vote(not_due_request, team.ada, not_due_request.slots.get())
@@ -225,6 +232,7 @@ def test_removed_substitute_vote_does_not_count(team: Any) -> None:
     approval_request = team.request_approval({"all_of": ["founder"]}, due_minutes=0.0001)
     insert_vote(approval_request, team.ada, approval_request.slots.get())
     substitute.delete()
+    # RG018: approvals are missing.
     assert try_consume_votes(approval_request) == "RG018"
 
 
@@ -262,6 +270,7 @@ def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: A
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
             change()
+        # RG011: the row is immutable.
         assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG011"
 
 
@@ -271,6 +280,7 @@ def test_person_cannot_vote_twice_or_on_own_request(team: Any) -> None:
     insert_vote(approval_request, team.ava, first_slot)
     with pytest.raises(IntegrityError), transaction.atomic():
         insert_vote(approval_request, team.ava, second_slot)
+    # Rae is the requester.
     with pytest.raises(IntegrityError), transaction.atomic():
         insert_vote(approval_request, team.rae, second_slot)
 
@@ -298,4 +308,5 @@ def test_vote_without_audit_event_is_rejected(team: Any) -> None:
             role="founder",
             expires_at=approval_request.expires_at,
         )
+    # RG012: the transaction has no audit event.
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG012"

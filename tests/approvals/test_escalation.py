@@ -17,6 +17,7 @@ from tests.accounts.factories import PersonFactory
 
 
 def add_substitute(person: Any, slug: str, position: int = 1) -> None:
+    """Make `person` a backup approver for the role with this slug."""
     role = Role.objects.get(organisation=person.organisation, slug=slug)
     Substitute.objects.create(organisation=person.organisation, role=role, person=person, position=position)
 
@@ -100,6 +101,7 @@ def test_overdue_event_is_recorded_once_and_names_substitutes(team: Any) -> None
 def test_escalation_level_is_reached_once(team: Any) -> None:
     escalation_policy = [{"minutes": 0.0001, "roles": ["founder"]}, {"minutes": 60, "roles": ["cto"]}]
     approval_request = team.request_approval(escalation_policy=escalation_policy)
+    # process_deadlines() returns how many deadlines it handled: the first level once, then none.
     assert [expiry.process_deadlines(), expiry.process_deadlines()] == [1, 0]
     first_level, second_level = approval_request.escalation_levels.all()
     assert (first_level.reached_at is not None, second_level.reached_at) == (True, None)
@@ -130,6 +132,7 @@ def test_card_shows_substitutes_and_next_escalation_level(team: Any) -> None:
     assert (founder_slot["substitutes"], founder_slot["substitutes_for"]) == ("Ada", "Founder")
     assert (founder_slot["substitutes_from"], founder_slot["substitutes_now"]) == (approval_request.due_at, False)
     assert "substitutes" not in success_slot
+    # Each entry is (roles, already reached, is the next level).
     assert [(level["who"], level["reached_at"] is not None, level["next"]) for level in card["escalation_levels"]] == [
         ("Founder", True, False),
         ("CTO and Engineering Lead", False, True),

@@ -89,6 +89,7 @@ def test_additive_rule_adds_required_approvers(others, all_of, winner_name) -> N
 
 @given(CANDIDATES)
 def test_severity_rule_never_overrides_procedure_rule_requiring_approval(candidates: list[RuleCandidate]) -> None:
+    # Fallback rules apply only if there are no others.
     applicable = [candidate for candidate in candidates if not candidate.fallback] or candidates
     if any(
         candidate.is_procedure_specific and candidate.requires_approval and not candidate.is_playbook_policy
@@ -100,6 +101,7 @@ def test_severity_rule_never_overrides_procedure_rule_requiring_approval(candida
 
 @given(CANDIDATES)
 def test_restore_decision_always_covers_a_restore_rule(candidates: list[RuleCandidate]) -> None:
+    """If a restore rule that requires approval is in force, the winning rule must satisfy at least one such rule."""
     winning_rule = get_winner(candidates)
     overridden = (select_rule(candidates) or RuleSelection(winning_rule)).overridden
     restore_rules = [
@@ -171,6 +173,7 @@ def create_rule(team: Any, name: str, **fields: Any) -> Rule:
 
 
 def get_slots(decision: PolicyDecision) -> list[list[str]]:
+    """Return one list per required approval, naming the roles that may give it."""
     return expand_slots(decision.required_approvers)
 
 
@@ -186,7 +189,7 @@ def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -
     at_p0 = {"kind": "rollback.start", "severity": "P0", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
     plain_decision = evaluate_policy(team, **at_p0)
     assert (get_slots(plain_decision), plain_decision.acknowledgement_roles, plain_decision.required_permission) == (
-        [],
+        [],  # no approval slots
         ("cto",),
         "approve",
     )
@@ -307,6 +310,7 @@ def test_playbook_without_approvals_does_not_override_rule(team: Any) -> None:
 def test_decision_mentions_equally_strict_rule(team: Any) -> None:
     create_rule(team, "A", required_approvers={"all_of": ["cto"]})
     create_rule(team, "B", required_approvers={"all_of": ["founder"]})
+    # "A" and "B" each require one approval; the explanation names the one that was not chosen.
     assert evaluate_policy(team, kind="freeze.lift").explanation.endswith("“A” is equally strict.")
 
 
@@ -329,6 +333,7 @@ def test_rule_matches_only_when_all_conditions_hold(
     team: Any, condition: dict[str, Any], situation: dict[str, Any], expected: bool
 ) -> None:
     create_rule(team, "One", required_approvers={"all_of": ["cto"]}, **condition)
+    # A decision has approval slots only if the rule matched.
     assert bool(get_slots(evaluate_policy(team, kind="rollback.start", **situation))) is expected
 
 

@@ -36,16 +36,19 @@ def team(db: None) -> Any:
 
 @pytest.fixture
 def hanna(team: Any) -> Any:
+    """The playbook's author, a reliability partner."""
     return PersonFactory(organisation=team, name="Hanna", roles=["reliability-partner"])
 
 
 @pytest.fixture
 def ines(team: Any) -> Any:
+    """The CTO, who approves publication."""
     return PersonFactory(organisation=team, name="Ines", roles=["cto"])
 
 
 @pytest.fixture
 def rule(team: Any, ines: Any) -> Rule:
+    """A rule that requires the CTO's approval to publish a playbook."""
     return Rule.objects.create(
         organisation=team, name="Two for a playbook", kinds=["playbook.publish"], required_approvers={"all_of": ["cto"]}
     )
@@ -57,6 +60,7 @@ def draft(team: Any, hanna: Any) -> Revision:
 
 
 def get_state(draft: Revision) -> str:
+    """Read the revision's current state from the database."""
     return Revision.objects.values_list("state", flat=True).get(pk=draft.pk)
 
 

@@ -25,20 +25,24 @@ def team(db: None) -> Any:
 
 @pytest.fixture
 def ada(team: Any) -> Any:
+    """An administrator."""
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])
 
 
 @pytest.fixture
 def priya(team: Any) -> Any:
+    """An incident commander, who is not an administrator."""
     return PersonFactory(organisation=team, name="Priya", roles=["incident-commander"])
 
 
 @pytest.fixture
 def portal(team: Any) -> Any:
+    """The production environment of the service "portal"."""
     return EnvironmentFactory(service=ServiceFactory(organisation=team, slug="portal"))
 
 
 def post(client: Client, path: str, body: Any) -> Any:
+    """POST JSON to a path under /api/v1."""
     return client.post(f"/api/v1{path}", json.dumps(body), content_type="application/json")
 
 
@@ -51,7 +55,7 @@ def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
         "where": "portal/production",
         "any_of": ["cto", "founder"],
         "needed": "2",
-        "ladder": "5: cto\n10: founder, cto",
+        "ladder": "5: cto\n10: founder, cto",  # escalation levels, as "minutes: roles"
         "due_minutes": "5",
     }
     response = browser.post("/rules/additions/", form_data, follow=True)
@@ -111,6 +115,7 @@ def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:
     page = sign_in(priya).get("/rules/").content.decode()
     assert "Conflicting rules" in page
     assert "“Restores” takes precedence." in page
+    # "disagrees_with" lists a rule's conflicts, and "decides" names the rule that takes precedence in each.
     conflicts = {
         entry["name"]: entry["disagrees_with"] for entry in make_api_client(priya).get("/api/v1/rules").json()["items"]
     }
@@ -126,6 +131,7 @@ def test_api_creates_edits_and_retires_rule(team: Any, ada: Any, portal: Any) ->
     assert "CTO must approve." in rule["says"]
     change_response = post(client, f"/rules/{rule['id']}/changes", {**RESTORES, "any_of": ["founder"]})
     assert change_response.json()["any_of"] == ["founder"]
+    # Only write responses include "waits_for", the pending approvals.
     assert client.get(f"/api/v1/rules/{rule['id']}").json() == {
         k: v for k, v in change_response.json().items() if k != "waits_for"
     }
@@ -154,6 +160,7 @@ def test_api_rejects_invalid_rule(ada: Any, body: Any, status: int, code: str) -
 
 
 def test_api_enforces_scopes_permissions_and_tenant_isolation(team: Any, ada: Any, priya: Any) -> None:
+    """Rejected in turn: a token without the admin scope, a non-admin, and another organisation's admin."""
     rule = create_rule(team, by=ada, rule_input=RESTORES)
     body = {**RESTORES, "name": "Another"}
     assert post(make_api_client(ada, "read", "write", "approve"), "/rules", body).status_code == 403

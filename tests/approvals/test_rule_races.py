@@ -37,6 +37,7 @@ def admin(team: Team) -> Person:
 
 @pytest.fixture
 def rule(team: Team) -> Rule:
+    """A rule that requires a founder's approval to lift a freeze."""
     return Rule.objects.create(
         organisation=team.organisation, name="One", kinds=[KIND], required_approvers={"all_of": ["founder"]}
     )
@@ -48,6 +49,7 @@ def get_policy_decision(team: Team) -> PolicyDecision:
 
 @transaction.atomic
 def request_approval(team: Team, policy_decision: PolicyDecision) -> ApprovalRequest:
+    """Create an approval request from `policy_decision`, or fail if the rules have changed since it was made."""
     require_current_decision(policy_decision, team.organisation)
     return lifecycle.request_approval(
         organisation=team.organisation,
@@ -80,6 +82,7 @@ def list_stale_open_requests(team: Team, role: str) -> list[ApprovalRequest]:
 
 def test_concurrent_rule_change_leaves_no_stale_request(team: Team, rule: Rule, racers: RacePool) -> None:
     for number in range(ROUNDS):
+        # Alternate the required role so that every round changes the rule.
         role = ("client-success-lead", "founder")[number % 2]
         policy_decision = get_policy_decision(team)
         request_outcome, change_outcome = racers.run_simultaneously(

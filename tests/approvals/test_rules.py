@@ -59,6 +59,7 @@ def open_request(team: Any, production: Any) -> ApprovalRequest:
 
 
 def get_state(approval_request: ApprovalRequest) -> str:
+    """Read the request's current state from the database."""
     return ApprovalRequest.objects.values_list("state", flat=True).get(pk=approval_request.pk)
 
 
@@ -188,6 +189,7 @@ def test_weakening_or_retiring_rule_voids_its_requests(team: Any, ada: Any, prod
 
 
 def test_irrelevant_rule_leaves_request_open(team: Any, ada: Any, open_request: ApprovalRequest) -> None:
+    # The request is for P1, so a P3 rule does not apply, and the milder rule does not change its approvers.
     create_rule(team, by=ada, rule_input={**TWO_APPROVER_RULE, "severities": ["P3"]})
     create_rule(team, by=ada, rule_input={"name": "Milder", "any_of": ["technical-lead", "cto"]})
     assert get_state(open_request) == "open"
@@ -216,6 +218,7 @@ def test_conflicting_rules_are_detected(team: Any, ada: Any, production: Any) ->
         team, by=ada, rule_input={"name": "Here", "service": "portal", "environment": "production", "any_of": ["cto"]}
     )
     p1 = create_rule(team, by=ada, rule_input={"name": "P1", "severities": ["P1"], "all_of": ["team-lead"]})
+    # Map each conflicting pair of rule names to (winning rule, whether they are equally strict).
     conflicts = {
         (overlap.rule_a.name, overlap.rule_b.name): (overlap.winner.name, overlap.is_tie)
         for overlap in find_overlaps([p0_rule, restore_rule, p1])

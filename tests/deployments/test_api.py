@@ -16,16 +16,19 @@ RELEASE = {"service": "portal", "environment": "production", "reference": "dpl_1
 
 
 def post(client: Client, path: str, body: dict[str, Any], **headers: str) -> Any:
+    """POST JSON to a path under /api/v1."""
     return client.post(f"/api/v1{path}", body, content_type="application/json", headers=headers)
 
 
 @pytest.fixture
 def admin(ada: Person) -> Client:
+    """An API client for the administrator, Ada."""
     return make_api_client(ada)
 
 
 @pytest.fixture
 def commander(ivo: Person) -> Client:
+    """An API client for the incident commander, Ivo."""
     return make_api_client(ivo)
 
 
@@ -90,6 +93,7 @@ def test_patch_environment_keeps_other_fields(production: Environment, admin: Cl
         {"hosting": str(hosting.pk)},
     )
     assert change({"connections": {"hosting": None}}).json()["connections"] == {}
+    # The name cannot be changed, and an unknown environment ("productions") is not found.
     assert change({"name": "other"}).status_code == 422
     assert admin.patch(f"{page}s", {}, content_type="application/json").status_code == 404
 
@@ -102,6 +106,7 @@ def test_deployment_verdict_requires_reason(production: Environment, commander: 
     assert (response.status_code, response.json()["good"]) == (201, True)
     assert commander.get(f"/api/v1/deployments/{release.pk}").json() == response.json()
     assert post(commander, f"/deployments/{release.pk}/status", {"good": True, "reason": ""}).status_code == 422
+    # Mallory belongs to another organisation.
     assert make_api_client(mallory).get(f"/api/v1/deployments/{release.pk}").status_code == 404
 
 
@@ -113,6 +118,7 @@ def test_foreign_and_unknown_connections_look_the_same(production: Environment, 
     ]
 
     assert {response.status_code for response in responses} == {422}
+    # The NUL byte case is only required to return 422; the other three bodies must be identical.
     bodies = [response.json() for response in responses[:3]]
     assert all(body == bodies[0] for body in bodies)
     assert bodies[0]["code"] == "unknown_reference"
@@ -161,6 +167,7 @@ def test_repeated_request_is_replayed_only_with_idempotency_key(production: Envi
     first_response = post(commander, "/deployments", RELEASE, **key)
 
     assert post(commander, "/deployments", RELEASE, **key).json() == first_response.json()
+    # The same key with a different body is invalid; without a key, the repeat is a duplicate deployment.
     assert post(commander, "/deployments", {**RELEASE, "version": "v2"}, **key).status_code == 422
     assert post(commander, "/deployments", RELEASE).status_code == 409
     assert Deployment.objects.count() == 1
@@ -215,6 +222,7 @@ def test_deployments_are_filtered_by_service_and_environment(production: Environ
     body = admin.get("/api/v1/deployments", {"service": "portal", "environment": "production"}).json()
 
     assert [row["id"] for row in body["items"]] == [str(deployment.pk)]
+    # An unknown service and an unknown filter are both rejected.
     assert admin.get("/api/v1/deployments", {"service": "nothing"}).status_code == 422
     assert admin.get("/api/v1/deployments", {"colour": "red"}).status_code == 422
 
@@ -253,6 +261,7 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
 def test_freeze_requires_token_scope_and_permission(production: Environment, ivo: Person, sam: Person) -> None:
     body = {"stops": "rollbacks", "scope": "organisation", "reason": "Look first"}
 
+    # In order: a token without the needed scope, a stakeholder (create, list), and a non-operator freezing everything.
     assert post(make_api_client(ivo, "write"), "/freezes", body).json()["code"] == "scope_missing"
     assert post(make_api_client(sam), "/freezes", body).status_code == 403
     assert make_api_client(sam).get("/api/v1/freezes").status_code == 403

@@ -13,6 +13,7 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 
 def run_command(command: str, *arguments: str) -> str:
+    """Run a management command with a fixed --reason and return its output."""
     output = StringIO()
     call_command(command, *arguments, "--reason", "Look first", stdout=output)
     return output.getvalue()

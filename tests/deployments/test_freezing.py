@@ -19,6 +19,7 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 
 def create_freeze(person: Person, scope: str = "organisation", stops: str = "rollbacks", **target: object) -> Freeze:
+    """Create a freeze as `person`. `stops` is the blocked action; `target` is the service or environment in scope."""
     return lifecycle.freeze(person.organisation, by=person, stops=stops, scope=scope, reason="Look first", **target)
 
 
@@ -223,6 +224,7 @@ def test_freeze_waits_for_in_flight_intent(production: Environment, ivo: Person)
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SELECT frozen FROM deployments_freezeswitch FOR SHARE")
         thread.start()
+        # Give the freeze time to finish; it must still be blocked on the lock.
         thread.join(0.5)
         committed.append("intent")
     thread.join(5)

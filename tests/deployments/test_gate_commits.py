@@ -38,6 +38,7 @@ def roll_back(environment: Environment, *, target: tuple[str, str], bad: tuple[s
 
 
 def passes(person: Person, version: str, commit: str = "") -> bool:
+    """Return True if the gate API lets this version and commit deploy to production."""
     query = f"service=portal&environment=production&version={version}" + (f"&commit={commit}" if commit else "")
     response = make_api_client(person).get(f"/api/v1/gate?{query}")
     assert response.status_code == 200
@@ -46,14 +47,17 @@ def passes(person: Person, version: str, commit: str = "") -> bool:
 
 @pytest.mark.parametrize(("good", "bad"), [(GOOD, BAD), ("", ""), (GOOD, ""), ("", BAD)])
 def test_ambiguous_label_does_not_pass(production: Environment, ada: Person, good: str, bad: str) -> None:
+    """`good` and `bad` are the commits of two releases both labelled "main"; "" means that none was recorded."""
     roll_back(production, target=("main", good), bad=("main", bad))
     assert not passes(ada, "main")
     assert not passes(ada, "main", FIX)
 
 
 def test_only_the_pinned_commit_passes(production: Environment, ada: Person) -> None:
+    """Production is pinned to commit GOOD. The arguments of passes() are the user, the version and the commit."""
     roll_back(production, target=("main", GOOD), bad=("main", BAD))
     assert passes(ada, "main", GOOD)
+    # A 7-character prefix matches in any case; a 1-character prefix (below) is too short.
     assert passes(ada, "main", GOOD[:7].upper())
     assert passes(ada, GOOD, GOOD)
     assert not passes(ada, "main", BAD)
@@ -121,5 +125,6 @@ def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     # The exit code is 1 if the gate blocks the release and 0 if it passes.
     assert run_cli(ada, "gate", "main")[0] == 1
     assert run_cli(ada, "gate", "main", "--commit", GOOD)[0] == 0
+    # The job's commit is added only if its branch is the version being checked.
     monkeypatch.setenv(ref_variable, "other-branch")
     assert run_cli(ada, "gate", "main")[0] == 0

@@ -13,6 +13,7 @@ def check_gate(environment: Environment, version: str = "v2") -> gate.GateResult
 
 
 def stub_playbooks(monkeypatch, *slugs: str) -> None:
+    """Make these the only playbooks that exist, each applicable to every environment."""
     stub_plans = playbook_lookup.PlaybookLookup(
         exists=lambda organisation, slug: slug in slugs, list_applicable=lambda environment: slugs
     )
@@ -37,6 +38,7 @@ def test_applicable_playbook_counts_as_plan(production: Environment, monkeypatch
 def test_inapplicable_named_playbook_does_not_count_as_plan(production: Environment, monkeypatch) -> None:
     stub_playbooks(monkeypatch, "portal-release-rollback", "draft-only")
     DeploymentFactory(environment=production, version="v2", playbook="draft-only")
+    # The playbook that v2 names no longer applies. v3 names none, so the general playbook covers it.
     stub_playbooks(monkeypatch, "portal-release-rollback")
 
     assert not check_gate(production, "v2").passes

@@ -50,6 +50,7 @@ def test_lifecycle_function_validates_kind(production: Environment, ada: Person)
 def test_staging_can_become_production_through_api_and_page(
     production: Environment, ada: Person, admin: Client
 ) -> None:
+    # Environment "one" is changed through the API (200), and "two" through the form (302).
     for name, change in {
         "one": lambda: admin.patch(f"{ENVIRONMENTS_URL}/one", {"kind": "Production"}, "application/json"),
         "two": lambda: make_browser(ada).post("/services/portal/two/change/", {"kind": "production"}),

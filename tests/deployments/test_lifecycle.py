@@ -106,6 +106,7 @@ def test_environment_connections_can_be_added_replaced_and_removed(production: E
     change(production, by=ada, public_url="https://portal.example", connections={"hosting": second_connection})
     assert production.connections.get().connection == second_connection
     change(production, by=ada, connections={"hosting": None})
+    # This call changes nothing, so it adds no audit event.
     change(production, by=ada, connections={"hosting": None}, serving={})
 
     production.refresh_from_db()

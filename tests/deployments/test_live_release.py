@@ -45,6 +45,7 @@ def poll_host(environment: Environment) -> Environment:
 
 
 def get_project_id(environment: Environment) -> str:
+    """Return the Vercel project ID of the environment's only connection."""
     return str(environment.connections.get().connection.settings["project_id"])
 
 
@@ -83,6 +84,7 @@ def register(person: Person, reference: str, version: str) -> Any:
 
 
 def list_live_events(environment: Environment) -> list[str]:
+    """Return the texts of the audit events for releases observed live, oldest first."""
     return list(Event.objects.filter(kind="deployment.seen_live").order_by("id").values_list("text", flat=True))
 
 
@@ -221,6 +223,7 @@ def test_pinned_is_reported_only_if_host_blocks_new_releases(
 
 
 def test_unreachable_host_keeps_live_release_and_is_reported(hosted_environment: Environment) -> None:
+    # Point the connection at a closed port.
     hosted_environment.connections.get().connection.__class__.objects.update(base_url="http://127.0.0.1:1")
 
     later = poll_host(hosted_environment)
@@ -252,6 +255,7 @@ def test_mismatch_is_reported_when_public_url_serves_other_release(hosted_enviro
 
 
 def test_reregistered_release_goes_live_again_without_host(production: Environment, ivo: Person) -> None:
+    # Each pair is (reference, version). Release "a" may be registered again unless it is already live.
     for reference, version in (("a", "v1"), ("b", "v2"), ("a", "v1")):
         response = register(ivo, reference, version)
         assert (response.status_code, response.json()["live"]) == (201, True)
@@ -274,6 +278,7 @@ def observe_public_version(environment: Environment, version: str) -> Any:
 
 
 def test_release_is_matched_by_any_host_alias(hosted_environment: Environment) -> None:
+    # The release is registered under alias "3", while the host reports the same deployment as "1".
     registered = DeploymentFactory(environment=hosted_environment, reference="3", version="v9.3.0")
     host_deployment = HostedDeployment("1", timezone.now(), ready=True, served_production=None, aliases=("3", "5"))
     host_state = hosted.HostReport(

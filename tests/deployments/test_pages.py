@@ -18,15 +18,18 @@ from tests.providers.factories import ConnectionFactory
 
 @pytest.fixture
 def admin(ada: Person) -> Client:
+    """A browser session for the administrator, Ada."""
     return make_browser(ada)
 
 
 @pytest.fixture
 def commander(ivo: Person) -> Client:
+    """A browser session for the incident commander, Ivo."""
     return make_browser(ivo)
 
 
 def get_text(response: Any) -> str:
+    """Return the response's HTML with whitespace collapsed."""
     return " ".join(response.content.decode().split())
 
 
@@ -138,6 +141,7 @@ def test_page_shows_production_is_pinned(production: Environment, commander: Cli
     assert "Production was rolled back to v2.30.4" in page
     assert "Could not determine whether auto-promotion is off at the hosting provider." in page
 
+    # holds=True records that the host confirmed auto-promotion is off.
     production.pins.update(holds=True)
     page = get_text(commander.get("/services/portal/"))
     assert "Releases to production are blocked." in page
@@ -159,10 +163,12 @@ def test_deployment_is_registered_and_marked_good_by_forms(production: Environme
     )
     assert registered.status_code == 302, get_text(registered)
     release = Deployment.objects.get()
+    # An empty "good" field is stored as None: not yet marked good or bad.
     assert (release.good, release.flags) == (None, ["share", "fast"])
     assert release.migrations[0]["reversible"] is False
 
     status_url = f"/services/portal/production/deployments/{release.pk}/status/"
+    # A reason is required.
     assert commander.post(status_url, {"good": "yes"}).status_code == 422
     commander.post(status_url, {"good": "yes", "reason": "Four quiet days"})
 

@@ -32,12 +32,14 @@ from tests.rollbacks.conftest import PLAYBOOK
 
 @pytest.fixture(scope="module")
 def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    """A pool of two workers for running transactions concurrently."""
     with django_db_blocker.unblock(), race_pool(2) as pool:
         yield pool
 
 
 @pytest.fixture
 def team(transactional_db: None) -> Organisation:
+    """An organisation that is committed, so that concurrent transactions can see it."""
     return OrganisationFactory()
 
 
@@ -45,6 +47,7 @@ def test_concurrent_releases_record_correct_previous_version(racer_pool: RacePoo
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team))
     first, second, third = (DeploymentFactory(environment=environment, hours_ago=hours) for hours in (3, 2, 1))
     live = partial(live_release.record_went_live, environment, by=SYSTEM, pinned=False)
+    # An outcome is truthy if its call succeeded.
     assert all(racer_pool.run_overlapping(partial(live, first), partial(live, second)))
     # `third` is the newest deployment, so it was live before the race. Events are listed newest first.
     events = Event.objects.filter(organisation=team, details__previous__isnull=False).order_by("-seq")[:2]
@@ -123,5 +126,6 @@ def test_two_workers_poll_each_host_once(
 
 
 def _count_project_requests(simulators: Simulators) -> int:
+    """Return how many requests for a project the Vercel simulator has received."""
     paths = [request["path"] for request in simulators.control("requests?slug=vercel")]
     return len([path for path in paths if re.fullmatch(r"/v9/projects/[^/]+", path)])

@@ -44,6 +44,7 @@ def create_environment(team: Organisation, kind: str, **roles: Connection) -> En
 
 def test_database_still_counts_as_production_after_credentials_change(team: Organisation) -> None:
     production_connection = create_command_connection(team, SHOP, "production")
+    # Staging uses the same database as production, under a slightly different URL.
     production = create_environment(team, "production", database=production_connection)
     staging = create_environment(
         team, "staging", database=create_command_connection(team, f"{SHOP}?sslmode=require", "staging")
@@ -62,6 +63,7 @@ def test_pages_warn_when_connection_shares_production_target(team: Organisation)
     create_environment(team, "production", hosting=production_connection)
     browser = sign_in(PersonFactory(organisation=team, roles=["technical-lead"]))
     warning = "Targets the same account or project as the production connection “Vercel”."
+    # The list warns once for the definite match ("Try") and once for the possible match ("By name").
     html = browser.get("/connections/").content.decode()
     assert (
         html.count(warning),

@@ -55,6 +55,7 @@ def get_gate_reasons(environment: Environment, version: str = "v3") -> str:
 
 
 def request_redeploy(environment: Environment, by: Person, version: str = "v3") -> ApprovalRequest:
+    """Request approval to deploy `version` after a rollback, with a sample root cause and evidence."""
     return redeployment.request_redeployment(environment, by=by, version=version, **CAUSE)
 
 
@@ -66,6 +67,7 @@ def test_gate_blocks_with_reason_after_rollback(pinned: Environment) -> None:
     assert not gate_passes(pinned)
     assert "was rolled back to v1" in get_gate_reasons(pinned)
     assert "Approval has not been requested" in get_gate_reasons(pinned)
+    # v1 is the release that production is pinned to, so it may still be deployed.
     assert gate_passes(pinned, "v1")
 
 
@@ -75,6 +77,7 @@ def test_gate_passes_after_approval(pinned: Environment, ivo: Person, tess: Pers
     assert "The request from Ivo is pending" in get_gate_reasons(pinned)
     cast_vote(approval_request, tess)
     assert gate_passes(pinned)
+    # The approval covers only the requested version, v3.
     assert not gate_passes(pinned, "v4")
     event = Event.objects.get(kind="deployment.redeployment_allowed")
     assert (event.actor_name, event.details["version"]) == ("Tess", "v3")
@@ -171,9 +174,11 @@ def test_api_creates_and_lists_redeployment_requests(
     assert (response.status_code, response.json()["state"]) == (202, "open")
     rows = make_api_client(tess).get(path).json()["items"]
     assert [row["approval"] for row in rows] == [response.json()["approval"]]
+    # Sam is a stakeholder and cannot request a redeployment.
     assert (
         make_api_client(sam).post(path, {"version": "v4", **CAUSE}, content_type="application/json").status_code == 403
     )
+    # The request is still pending, so the gate stays closed.
     gate = (
         make_api_client(tess)
         .get("/api/v1/gate", {"service": "portal", "environment": pinned.name, "version": "v3"})

@@ -62,7 +62,7 @@ def test_reservation_expires(staging, production, ivo, tom) -> None:
 def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
     now = timezone.now()
     DeploymentFactory(environment=production, version="v1", reference="dpl_1", hours_ago=5)
-    inside = DeploymentFactory(
+    deployment_in_window = DeploymentFactory(
         environment=production,
         version="v2",
         reference="dpl_2",
@@ -77,7 +77,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
         window_summary.flags,
         window_summary.migrations,
     ) == (["v2"], ["new-links"], ["0042"])
-    assert find_window(inside) == window
+    assert find_window(deployment_in_window) == window
     # Windows cannot overlap; the error names the existing one.
     with pytest.raises(ApplicationError, match="Portal v2"):
         plan_window(production, by=tom, name="Another", starts_at=now, ends_at=now + 3 * HOUR)
@@ -85,7 +85,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
         cancel_window(window, by=sam)
     assert "0042" in make_browser(tom).get("/services/portal/production/windows/").content.decode()
     cancel_window(window, by=tom)
-    assert find_window(inside) is None
+    assert find_window(deployment_in_window) is None
 
 
 @pytest.mark.parametrize("year", ["0026", "9999"])

@@ -22,6 +22,7 @@ from tests.deployments.factories import ServiceFactory
 ])  # fmt: skip
 def test_dependency_line_is_parsed(line: str, expected: DependencySpec) -> None:
     assert parse_dependency(line, {}) == expected
+    # A dependency with a name also survives a round trip through str().
     assert not expected.name or parse_dependency(str(expected), {}) == expected
 
 
@@ -51,6 +52,7 @@ def test_form_links_dependencies_to_internal_services(production, mavericks, ada
         ("PDFKit", None),
     ]
     assert "depends on this service" in " ".join(client.get(f"/services/{other.slug}/").content.decode().split())
+    # Only administrators can change a service, and a service cannot depend on itself.
     with pytest.raises(ForbiddenError):
         change_service(other, by=ivo, audience="Everybody")
     with pytest.raises(InvalidInputError, match="itself"):

@@ -40,6 +40,7 @@ def observe(environment: Environment, serving: str, stuck: str) -> Environment:
 def test_stuck_upgrade_is_the_suspect_unless_it_began_after_the_incident(
     environment: Environment, hours_ago: int, suspect: str, target: str
 ) -> None:
+    """The incident began `hours_ago`; v3 was deployed an hour ago and is stuck while v2 still serves."""
     environment = observe(environment, serving="2", stuck="3")
     started_at = timezone.now() - timedelta(hours=hours_ago)
     assert list_suspects(environment, started_at)[0].deployment.version == suspect

@@ -37,6 +37,7 @@ def hosted_environment(mavericks: Organisation, simulators: Simulators) -> Envir
 
 
 def get_criteria_results(environment: Environment, version: str) -> dict[str, bool | None]:
+    """Return the version's known-good criteria for an issue that began an hour ago. None means unknown."""
     targets = list_targets(environment, timezone.now() - timedelta(hours=1))
     target = next(candidate for candidate in targets if candidate.deployment.version == version)
     return {test.name: test.result for test in target.tests}
@@ -172,8 +173,9 @@ def test_targets_are_listed_while_host_is_unreachable(mavericks: Organisation) -
     DeploymentFactory(environment=environment)
     environment.refresh_from_db()
 
-    newer, older = list_targets(environment)
+    _newer, older = list_targets(environment)
 
+    # usable=None: the host could not be asked whether the deployment is still available.
     assert (older.known_good, older.usable, older.state) == (True, None, "unknown")
     assert probe_targets(environment).problem.startswith("Could not connect to Vercel")
 
@@ -246,6 +248,7 @@ def test_blue_and_green_are_shown_with_traffic_shares(
     ],
 )
 def test_traffic_shares_per_colour(host_state: dict[str, Any], shares: list[tuple[str, str, float | None]]) -> None:
+    """Each share is (colour, version, percent of traffic); None means that the percentage is unknown."""
     now = timezone.now()
     blue, green = (
         Deployment(reference=name, version=name, deployed_at=now + timedelta(hours=hours))
@@ -255,6 +258,7 @@ def test_traffic_shares_per_colour(host_state: dict[str, Any], shares: list[tupl
         (colour.name, colour.deployment.version, colour.percent)
         for colour in get_traffic_slots(blue, [green, blue], host_state)
     ] == shares
+    # A single deployment has no blue/green split.
     assert get_traffic_slots(blue, [blue], {}) == []
 
 
@@ -273,6 +277,7 @@ def test_failed_probe_keeps_usability(hosted_environment: Environment, simulator
     probe_targets(hosted_environment)
     release.refresh_from_db()
     before = (release.usable, release.checked_at)
+    # Point the connection at a closed port so that the next probe fails.
     hosted_environment.connections.get().connection.__class__.objects.update(base_url="http://127.0.0.1:1")
     hosted.clear_cache()
 

@@ -50,6 +50,7 @@ def test_probe_detects_changed_variables(hosted_environment: Environment, ada: P
     release = get_deployment(hosted_environment, LIVE)
     (change,) = release.env_changes
     assert (change["name"], change["change"]) == ("SHARE_SIGNING_KEY_ID", "changed")
+    # "before" and "after" are 16-character fingerprints, not the values.
     assert len(change["before"]) == len(change["after"]) == 16
     assert change["before"] != change["after"]
     assert get_deployment(hosted_environment, BEFORE).env_changes == []
@@ -74,6 +75,7 @@ def test_fingerprints_differ_between_organisations(hosted_environment: Environme
     elsewhere = create_vercel_environment(OrganisationFactory(slug="elsewhere"), simulators)
     sync_variables(hosted_environment)
     sync_variables(elsewhere)
+    # "seen" lists the variables that the host reported, each with a name and a fingerprint.
     own_variables = get_deployment(hosted_environment, LIVE).variables["seen"]
     foreign_variables = get_deployment(elsewhere, LIVE).variables["seen"]
     assert [variable["name"] for variable in own_variables] == [variable["name"] for variable in foreign_variables]
@@ -83,6 +85,7 @@ def test_fingerprints_differ_between_organisations(hosted_environment: Environme
 
 
 def test_variables_are_fetched_once_per_release(hosted_environment: Environment) -> None:
+    # sync_variables() returns the number of releases fetched; the fixture has three.
     assert sync_variables(hosted_environment) == 3
     original_variables = get_deployment(hosted_environment, LIVE).variables
     assert sync_variables(hosted_environment) == 0
@@ -98,6 +101,7 @@ def test_reported_env_changes_are_not_overwritten(hosted_environment: Environmen
 def test_removed_deployment_is_not_retried(hosted_environment: Environment, simulators: Simulators) -> None:
     simulators.run_action("vercel", "remove", deployment=BEFORE)
     assert sync_variables(hosted_environment) == 3
+    # The host's HTTP 410 (Gone) is stored as the release's final result.
     assert "410" in get_deployment(hosted_environment, BEFORE).variables["problem"]
     assert get_deployment(hosted_environment, LIVE).env_changes == [], "there is nothing to compare it with"
     assert sync_variables(hosted_environment) == 0
@@ -106,6 +110,7 @@ def test_removed_deployment_is_not_retried(hosted_environment: Environment, simu
 def test_unavailable_host_is_retried(hosted_environment: Environment, simulators: Simulators) -> None:
     simulators.inject_fault("status", slug="vercel", reads=True, status=503, times=30)
     assert sync_variables(hosted_environment) == 0
+    # None means not fetched yet, so the next sync tries all three releases again.
     assert get_deployment(hosted_environment, LIVE).variables is None
     simulators.reset()
     assert sync_variables(hosted_environment) == 3

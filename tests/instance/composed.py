@@ -40,6 +40,7 @@ class Compose:
         return {**base_env, **interpolated, **server_urls, "PORTAL_DATA_DIR": str(self.folder)}
 
     def _interpolate(self, match: re.Match[str]) -> str:
+        """Expand one `${NAME:-default}` match to the secret called NAME, or else to its expanded default."""
         secret = self._secrets.get(match[1])
         return secret if secret is not None else INTERPOLATION_RE.sub(self._interpolate, match[2] or "")
 
@@ -56,6 +57,7 @@ class Compose:
         return self.run(name, [self._localise_arg(arg) for arg in args]).returncode == 0
 
     def _localise_arg(self, arg: str) -> str:
+        """Replace a container's interpreter, bind address, port and /tmp in an argument with the local equivalents."""
         if arg == "python":
             return sys.executable
         if arg == "0.0.0.0":  # there is no container network here, so listen on loopback only

@@ -18,6 +18,7 @@ from rollback_portal.instance.databases import servers
 def data_directory() -> Iterator[Path]:
     """Yield a data directory path that the caller creates; remove it on exit."""
     folder = Path(tempfile.mkdtemp(prefix="portal test "))
+    # Let the database user traverse the folder when the tests run as root.
     folder.chmod(0o711)
     yield folder / "data"
     if (folder / "data").is_dir():

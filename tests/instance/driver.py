@@ -19,7 +19,10 @@ IGNORE_SIGTERM_SCRIPT = "trap '' TERM; echo up; while :; do sleep 0.05; done"
 
 
 def start_graceful_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
-    """Start stub children for each shutdown stage that log the order in which they are signalled."""
+    """Start stub children for each shutdown stage that log the order in which they are signalled.
+
+    Returns the startup info to print, which is empty for stubs.
+    """
     shutdown_log = str(data_paths.root / "ended")
     for name in ("postgres", "valkey", "simulators", "web", "worker"):
         signal_options = (
@@ -32,7 +35,7 @@ def start_graceful_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[st
 
 
 def start_unresponsive_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
-    """Start stub children that ignore SIGTERM."""
+    """Start stub children that ignore SIGTERM. Return the startup info to print, which is empty for stubs."""
     for name in ("simulators", "web", "worker"):
         supervisor.start(ChildSpec(name, ("/bin/sh", "-c", IGNORE_SIGTERM_SCRIPT), dict(os.environ)))
     return {}

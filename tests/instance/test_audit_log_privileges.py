@@ -121,6 +121,7 @@ def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Co
         eventually(lambda: has_sigterm_handler(running["worker"]), description="Celery's SIGTERM handler")
         # After SIGTERM, the web process fails its readiness check but keeps serving.
         running["web"].send_signal(signal.SIGTERM)
+        # get_readiness() returns (HTTP status, whether the process is shutting down).
         eventually(lambda: get_readiness(compose) == (503, True), description="503 from /readyz during shutdown")
         assert send_request(f"http://localhost:{compose.port}/accounts/login/").status == 200, (
             "requests must still be served while draining"
@@ -148,6 +149,7 @@ def get_readiness(compose: Compose) -> tuple[int, bool]:
 def has_sigterm_handler(process: subprocess.Popen[bytes]) -> bool:
     """Return True if the process handles SIGTERM (see proc(5)); a worker starts polling before it does."""
     signal_mask = re.search(r"SigCgt:\s*(\w+)", Path(f"/proc/{process.pid}/status").read_text())
+    # SigCgt is a hexadecimal mask of the caught signals, in which bit N - 1 stands for signal N.
     return bool(signal_mask and int(signal_mask[1], 16) >> (signal.SIGTERM - 1) & 1)
 
 
@@ -158,6 +160,7 @@ def build_prometheus_config(compose: Compose) -> str:
         "portal_disk_free_bytes < 1e9", "portal_disk_free_bytes < 1"
     )  # ignore the host's free space
     (compose.folder / "alerts.yml").write_text(re.sub(r"for: \d+m", "for: 0s", relaxed_rules))
+    # The example scrape config is the indented comment block in alerts.yml.
     scrape_config = "\n".join(re.findall(r"^#   (.+)", rules, re.MULTILINE))
     (compose.folder / "token").write_text(compose.environment("web")["METRICS_TOKEN"])
     for documented, replacement in (
@@ -208,6 +211,7 @@ def test_interrupted_preparation_is_completed(prepare_env: dict[str, str]) -> No
         connection.execute("REVOKE ALL ON ALL TABLES IN SCHEMA public FROM portal")
     run_manage(prepare_env, "prepare")
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
+        # The application's role can read tables again; this one holds a single row.
         assert connection.execute("SELECT count(*) FROM rollbacks_knownkeys").fetchone() == (1,)
 
 
@@ -243,6 +247,7 @@ def test_database_assigns_sequence_and_hash_to_inserted_event(prepare_env: dict[
         connection.execute(FORGED_EVENT_SQL)
         connection.commit()
         event = connection.execute("SELECT seq, previous_hash FROM timeline_event WHERE text = 'forged'").fetchone()
+    # The forged values are ignored: the event follows the old head's (seq, hash).
     assert event == (old_head[0] + 1, old_head[1])
     assert "The audit log is intact" in run_manage({**prepare_env, "DATABASE_OWNER_URL": ""}, "audit", "verify")
 
@@ -266,6 +271,7 @@ def test_row_level_security_limits_app_role_to_one_organisation(prepare_env: dic
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
         organisation_row = connection.execute("SELECT id FROM accounts_organisation WHERE slug = 'a-team'").fetchone()
         assert organisation_row
+        # The fixture created two organisations; setting app.organisation hides the other one.
         assert connection.execute(count_sql).fetchone() == (2,), "workers and commands see all organisations"
         connection.execute("SELECT set_config('app.organisation', %s, false)", [str(organisation_row[0])])
         assert connection.execute(count_sql).fetchone() == (1,)
@@ -281,6 +287,7 @@ def test_row_level_security_limits_app_role_to_one_organisation(prepare_env: dic
 
 def test_anchor_key_is_not_stored_in_database(prepare_env: dict[str, str]) -> None:
     key = (Path(prepare_env["PORTAL_DATA_DIR"]) / "anchor-key").read_text().strip()
+    # 44 characters is the length of a base64-encoded 32-byte key.
     assert len(key) == 44
     with psycopg.connect(prepare_env["DATABASE_OWNER_URL"]) as connection:
         tables = connection.execute(
@@ -300,4 +307,5 @@ def test_documented_backup_and_restore_commands_work(compose: Compose, prepare_e
     restore_result = compose.run_documented_command(f"{restore} < portal.tar")
     assert "2 organisations" in restore_result.stdout, restore_result.stderr
     with psycopg.connect(prepare_env["DATABASE_URL"]) as connection:
+        # The rename made after the backup is undone.
         assert connection.execute("SELECT name FROM accounts_organisation ORDER BY name").fetchall() == [("a",), ("b",)]

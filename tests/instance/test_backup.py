@@ -28,6 +28,7 @@ def test_backup_restores_into_new_data_directory(data_dir: Path, clean_env: dict
         "The file contains the encryption keys"
         in run_portal(clean_env, "backup", str(backup_file), *source_args).stderr
     )
+    # No permissions for group or others.
     assert backup_file.stat().st_mode & 0o077 == 0
 
     # Restore into an empty data directory.

@@ -22,6 +22,7 @@ def test_fingerprint_covers_modules_imported_by_migrations() -> None:
     imported_modules = {
         name for path in migrations for name in re.findall(r"^from (apps[\w.]+) import", path.read_text(), re.M)
     }
+    # Guard against passing because the patterns matched nothing.
     assert len(migrations) > 40
     assert imported_modules
     assert {name for name in imported_modules if ROOT / f"{name.replace('.', '/')}.py" not in fingerprinted} == set()
@@ -50,6 +51,7 @@ def test_each_run_gets_separate_cluster_copy(data_paths: DataDir, monkeypatch: p
             assert not any(name.startswith("test_portal_") for name in names - {template.TEMPLATE_DATABASE})
             connection.execute(f"CREATE DATABASE test_portal_other TEMPLATE {template.TEMPLATE_DATABASE}")
         with psycopg.connect(url, dbname="test_portal_other") as connection:
+            # A database cloned from the template is already migrated.
             assert connection.execute("SELECT count(*) FROM django_migrations").fetchone() > (100,)
 
 

@@ -92,6 +92,7 @@ def test_only_prepare_service_gets_owner_credentials() -> None:
 
 
 def test_every_documented_setting_reaches_the_containers() -> None:
+    # A variable is forwarded if its value interpolates the host's variable of the same name: ${NAME:...}.
     forwarded = {name for name, value in COMPOSE["x-environment"].items() if f"${{{name}:" in str(value)}
     assert read_documented_settings() - forwarded == {*SET_BY_COMPOSE, *NOT_FOR_CONTAINERS}
 
@@ -124,6 +125,8 @@ def test_worker_grace_period_lets_step_finish() -> None:
 def test_no_secret_has_a_default() -> None:
     text = (ROOT / "docker-compose.yml").read_text()
     for name in (*SECRET_GENERATORS, "POSTGRES_PASSWORD"):
+        # Capture the two characters after each unescaped "${NAME". ":?" makes it required; ":-" would give it a
+        # default.
         uses = re.findall(rf"(?<!\$)\$\{{{name}(.{{2}})", text)
         assert uses, name
         assert set(uses) == {":?"}, name
@@ -151,6 +154,7 @@ def test_secrets_are_generated_once_with_owner_only_permissions(secrets_script: 
 
 def test_secrets_survive_shell_redirect_to_env_file(secrets_script: Path, tmp_path: Path) -> None:
     command = f"cd '{tmp_path}' && umask 022 && bin/secrets > .env && cat .env"
+    # Run twice: the second redirect truncates .env, yet the same secrets must come back.
     first, second = (subprocess.check_output(["sh", "-c", command]) for _ in range(2))
     assert first == second != b""
     assert (tmp_path / ".env").stat().st_mode & 0o777 == 0o600

@@ -17,6 +17,7 @@ HOLD_LOCK_SCRIPT = (
 
 
 def start_lock_holder(data_paths: DataDir, env: dict[str, str]) -> "subprocess.Popen[str]":
+    """Start a process that locks the data directory as bin/demo, and return once it holds the lock."""
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLD_LOCK_SCRIPT, str(data_paths.root)], stdout=subprocess.PIPE, text=True, env=env
     )
@@ -92,5 +93,6 @@ def test_instance_id_is_unique_per_directory(data_paths: DataDir) -> None:
 
 
 def test_directory_is_not_readable_by_other_users(data_paths: DataDir) -> None:
+    # Group and others can neither read nor write the root, and have no access at all to the logs.
     assert data_paths.root.stat().st_mode & 0o066 == 0
     assert data_paths.log.stat().st_mode & 0o077 == 0

@@ -14,6 +14,7 @@ from rollback_portal import database_version, doctor
 
 @pytest.fixture(autouse=True)
 def unsupported_server(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Raise the minimum supported Postgres version above that of the test server."""
     monkeypatch.setattr(database_version, "MIN_POSTGRES_VERSION", database_version.major_version() + 1)
 
 

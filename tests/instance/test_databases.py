@@ -21,11 +21,13 @@ from tests.instance.watching import SupervisorProcess, eventually, has_exited, w
 
 @pytest.fixture(scope="module")
 def supervisor(clean_env: dict[str, str]) -> Iterator[SupervisorProcess]:
+    """A supervisor running the embedded Postgres and Valkey, shared by the module."""
     with data_directory() as data, SupervisorProcess("databases", data, clean_env) as process:
         yield process
 
 
 def run_sql(url: str, sql: str) -> Any:
+    """Run a statement and return the first column of its first row, or None if it has no result set."""
     with psycopg.connect(url, autocommit=True) as connection:
         cursor = connection.execute(sql)
         return cursor.fetchone()[0] if cursor.description else None
@@ -72,6 +74,7 @@ def test_valkey_is_persistent_and_never_evicts(supervisor: SupervisorProcess) ->
     broker = redis.Redis.from_url(supervisor.startup_info["REDIS_URL"], decode_responses=True)
     assert broker.config_get("maxmemory-policy") == {"maxmemory-policy": "noeviction"}
     assert broker.config_get("appendonly") == {"appendonly": "yes"}
+    # Port 0 disables TCP, leaving only the Unix socket.
     assert broker.config_get("port") == {"port": "0"}
 
 
@@ -110,6 +113,7 @@ def test_killed_postgres_is_restarted(supervisor: SupervisorProcess) -> None:
 
 def test_stale_lock_file_with_reused_pid_is_removed(tmp_path: Path) -> None:
     lock = tmp_path / "postmaster.pid"
+    # The recorded PID is alive, but it belongs to this test process, not to Postgres.
     lock.write_text(f"{os.getpid()}\n{tmp_path}\n")
     postgres.clear_stale_lock(tmp_path)
     assert not lock.exists()

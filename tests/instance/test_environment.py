@@ -91,6 +91,7 @@ def test_saved_environment_round_trips_and_is_private(data_paths: DataDir) -> No
 
 
 def test_listen_address_is_persisted(data_paths: DataDir) -> None:
+    # Nothing is saved yet, so the default port applies.
     assert environment.load_listen_address(data_paths.listen_address).port == 8000
     environment.save_listen_address(data_paths.listen_address, LISTEN_ADDRESS)
     assert environment.load_listen_address(data_paths.listen_address) == LISTEN_ADDRESS
@@ -112,6 +113,7 @@ def test_shutdown_stages_stop_databases_last(data_paths: DataDir) -> None:
 
 def test_database_reconnect_backoff_stays_under_three_seconds() -> None:
     pool_options = build_database_config("postgresql://portal@db.example/portal")["OPTIONS"]["pool"]
+    # Replay the pool's reconnect schedule on a simulated clock (`now`, in seconds) and collect each delay.
     attempt, now, delays = AttemptWithBackoff(timeout=pool_options["reconnect_timeout"]), 1.0, [0.0]
     while not attempt.time_to_give_up(now):
         attempt.update_delay(now)

@@ -13,6 +13,7 @@ from tests.free_ports import find_free_port
 
 @pytest.fixture
 def socket_dir(tmp_path: Path) -> Iterator[Path]:
+    """A directory containing a listening Unix socket named like that of Postgres."""
     (tmp_path / "s").mkdir()
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(tmp_path / "s" / ".s.PGSQL.5432"))
@@ -35,6 +36,7 @@ def test_unix_socket_is_found_in_either_url_form(
 ) -> None:
     monkeypatch.setenv("DATABASE_URL", url_template.format(str(socket_dir).replace("/", "%2F")))
     external_servers.require_reachable("DATABASE_URL")
+    # Only reachability is checked, so the same socket can stand in for Redis.
     monkeypatch.setenv("REDIS_URL", f"unix://{socket_dir}/.s.PGSQL.5432?db=0")
     external_servers.require_reachable("REDIS_URL")
 

@@ -14,6 +14,7 @@ HEALTH_CHECK_SECONDS = 4  # the timeout in docker-compose.yml
 
 @pytest.fixture(autouse=True)
 def reset_broker_status_cache(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Expire the cached broker status so that each test checks the broker again."""
     monkeypatch.setattr(health, "_broker_status_cache", {"checked_at": float("-inf"), "status": "up"})
 
 

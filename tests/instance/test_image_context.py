@@ -74,6 +74,7 @@ def test_documented_backup_is_private_outside_checkout_and_survives_failed_run(
         status, umask = subprocess.check_output(["sh", "-c", script], cwd=checkout, env=env, text=True).split()
         return int(status), int(umask, 8)
 
+    # First a successful backup, then a failed one, which must not overwrite it.
     assert run_snippet("echo complete") == (0, 0o022)
     assert run_snippet("echo partial; return 1") == (1, 0o022)
 

@@ -30,7 +30,10 @@ def clone(tmp_path: Path) -> Path:
 
 
 def fake_python_env(folder: Path, **scripts: str) -> dict[str, str]:
-    """Return an environment whose only Pythons are these shell scripts."""
+    """Return an environment whose only Pythons are these shell scripts.
+
+    The keyword `python3_11` creates `python3.11`.
+    """
     folder.mkdir()
     for name, text in scripts.items():
         (folder / name.replace("_", ".")).write_text(f"#!/bin/sh\n{text}\n")
@@ -41,6 +44,7 @@ def fake_python_env(folder: Path, **scripts: str) -> dict[str, str]:
 
 
 def run_demo(clone: Path, env: dict[str, str], *arguments: str) -> "subprocess.CompletedProcess[str]":
+    """Run the clone's bin/demo from outside the checkout and capture its output."""
     command = [str(clone / "bin" / "demo"), *arguments]
     return subprocess.run(command, env=env, capture_output=True, text=True, cwd="/")
 
@@ -71,6 +75,7 @@ def test_python_without_venv_error_names_package_to_install(clone: Path, tmp_pat
 
 
 def test_first_suitable_python_runs_installer(clone: Path, tmp_path: Path) -> None:
+    # Passes the `-c` suitability checks; otherwise prints its arguments, each followed by "|".
     working_python = 'case "$1" in -c) exit 0 ;; *) printf "%s|" "$@" ;; esac'
     link = tmp_path / "demo link"
     link.symlink_to(clone / "bin" / "demo")
@@ -88,6 +93,7 @@ def test_installed_environment_is_tracked_by_lock_file(monkeypatch: pytest.Monke
     assert not install.is_satisfied(install.DEVELOPMENT_LOCK)
     install._record_installed(install.DEVELOPMENT_LOCK)
     assert install.is_satisfied(install.RUNTIME_LOCK), "the development lock includes the runtime lock"
+    # A digest that does not match the lock file means that the lock changed after installation.
     (tmp_path / "installed.json").write_text(json.dumps({install.RUNTIME_LOCK: "another"}))
     assert not install.is_satisfied(install.RUNTIME_LOCK)
 

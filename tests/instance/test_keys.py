@@ -12,10 +12,12 @@ def test_keys_are_generated_once_with_owner_only_permissions(data_paths: DataDir
     generated_keys = load_or_create(data_paths.keys, databases=data_paths.databases)
     assert load_or_create(data_paths.keys, databases=data_paths.databases) == generated_keys
     assert data_paths.keys.stat().st_mode & 0o777 == 0o600
+    # Each of the four secrets has a different value.
     assert len(set(generated_keys.values())) == 4
 
 
 def test_encryption_key_is_valid_fernet_key(data_paths: DataDir) -> None:
+    """Fernet() raises ValueError for a malformed key."""
     Fernet(load_or_create(data_paths.keys, databases=data_paths.databases)["ENCRYPTION_KEYS"])
 
 

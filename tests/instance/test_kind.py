@@ -43,9 +43,11 @@ def test_starting_as_other_kind_fails_and_changes_nothing(
 
 
 def test_demo_started_with_up_by_earlier_version_is_detected_as_demo(data_paths: DataDir) -> None:
+    # An empty string means that the directory has not been used in either mode.
     assert run_mode.detect_mode(data_paths) == ""
     environment.save_listen_address(data_paths.listen_address, ListenAddress("127.0.0.1", 8000, "up"))
     assert run_mode.detect_mode(data_paths) == "up"
+    # The demo's sign-in file takes precedence over the saved "up" mode.
     data_paths.sign_ins.touch()
     assert run_mode.detect_mode(data_paths) == "demo"
 
@@ -62,6 +64,7 @@ def test_each_kind_has_default_directory_and_legacy_demo_stays_put(data_paths: D
     demo_dir = data_dir / "other"
     assert options._get_default_dir("up", data_dir, demo_dir) == data_dir
     assert options._get_default_dir("demo", data_dir, demo_dir) == demo_dir
+    # The sign-in file marks the regular directory as holding a demo from an earlier version.
     data_paths.sign_ins.touch()
     assert options._get_default_dir("demo", data_dir, demo_dir) == data_dir
 

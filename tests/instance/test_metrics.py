@@ -29,6 +29,7 @@ def get_metrics(token: str = TOKEN) -> Any:
 
 
 def scrape_samples() -> dict[str, float]:
+    """Scrape /metrics and return each sample's value by name, ignoring labels."""
     families = text_string_to_metric_families(get_metrics().content.decode())
     return {sample.name: sample.value for family in families for sample in family.samples}
 
@@ -40,7 +41,9 @@ def test_metrics_report_database_workers_probes_and_disk(db: None, settings: Any
     Probe.objects.create(organisation_id=environment.organisation_id, environment=environment, next_at=overdue_at)
     values = scrape_samples()
     assert (values["portal_database_up"], values["portal_workers"]) == (1, 0)
+    # The probe is five minutes (300 s) overdue, with a margin for test run time.
     assert 290 < values["portal_probe_late_seconds"] < 400
+    # No environment is slow, so the slowdown factor is 1.
     assert (values["portal_probe_slow_environments"], values["portal_probe_slowdown"]) == (0, 1)
     assert 0 < values["portal_disk_free_bytes"] < shutil.disk_usage(tmp_path).total
 
@@ -49,6 +52,7 @@ def test_rollback_wait_is_measured_from_approval(scenario: Any, settings: Any) -
     settings.METRICS_TOKEN = TOKEN
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     Rollback.objects.filter(pk=rollback.pk).update(proposed_at=rollback.proposed_at - timezone.timedelta(hours=1))
+    # Proposed an hour ago but approved just now, so the wait is far below an hour.
     assert scrape_samples()["portal_rollbacks_oldest_seconds"] < 300
 
 

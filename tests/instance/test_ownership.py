@@ -45,6 +45,7 @@ def downgrade_pid_file(data_paths: DataDir) -> None:
 
 
 def copy_data_directory(data_paths: DataDir) -> DataDir:
+    """Copy the data directory with `cp -a` and return the copy."""
     destination = data_paths.root.parent / "copy"
     subprocess.run(["cp", "-a", str(data_paths.root), str(destination)], check=True)
     return DataDir(destination)
@@ -54,6 +55,7 @@ def copy_data_directory(data_paths: DataDir) -> DataDir:
 def test_copy_does_not_kill_processes_of_original(
     data_paths: DataDir, sleeper: "subprocess.Popen[bytes]", first_release: bool
 ) -> None:
+    """`first_release` selects the legacy PID file format."""
     sockets = register_process(data_paths, sleeper)
     if first_release:
         downgrade_pid_file(data_paths)
@@ -69,6 +71,7 @@ def test_copy_does_not_kill_processes_of_original(
 def test_moved_directory_kills_its_orphans(
     data_paths: DataDir, sleeper: "subprocess.Popen[bytes]", first_release: bool
 ) -> None:
+    """`first_release` selects the legacy PID file format."""
     sockets = register_process(data_paths, sleeper)
     if first_release:
         downgrade_pid_file(data_paths)
@@ -108,6 +111,7 @@ def test_command_on_copy_does_not_affect_running_original(data_dir: Path, clean_
 def test_postgres_restarts_after_socket_directory_is_deleted(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("databases", data_dir, clean_env) as supervisor:
         old_pid = wait_for_pid(supervisor.data_dir, "postgres")
+        # The first line of run/sockets is the path of the socket directory.
         shutil.rmtree((supervisor.data_dir.run / "sockets").read_text().splitlines()[0])
         processes.send_signal(old_pid, signal.SIGKILL)
 

@@ -40,14 +40,17 @@ def serve_fake_pooler(listener: socket.socket) -> None:
         while True:
             client_socket, _ = listener.accept()
             with client_socket:
+                # Bytes 4-8 of the first message hold the request code; the reply "N" declines TLS.
                 if client_socket.recv(4096)[4:8] == SSL_REQUEST:
                     client_socket.sendall(b"N")
                     client_socket.recv(4096)
+                # A Postgres ErrorResponse: "E", the length, then the fields S (severity), C (SQLSTATE) and M (message).
                 error_payload = b"SFATAL\0C08P01\0Munsupported startup parameter: options\0\0"
                 client_socket.sendall(b"E" + struct.pack("!I", len(error_payload) + 4) + error_payload)
 
 
 def test_direct_connection_is_accepted_and_pooler_rejected(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    # An empty reason means that no pooler was detected.
     assert detect_pooler() == ""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=serve_fake_pooler, args=(listener,), daemon=True).start()

@@ -14,6 +14,7 @@ from tests.free_ports import find_free_port
 
 @pytest.fixture
 def used_port() -> Iterator[int]:
+    """A loopback port that another socket is listening on."""
     listener = socket.socket()
     listener.bind(("127.0.0.1", 0))
     listener.listen()
@@ -35,11 +36,13 @@ def test_free_port_is_accepted() -> None:
 
 def test_non_local_address_is_rejected() -> None:
     with pytest.raises(LauncherError, match=r"is unavailable|could not resolve host"):
+        # 192.0.2.0/24 is reserved for documentation, so no local interface has this address.
         ports.require_free("192.0.2.7", 8000)
 
 
 def test_simulator_port_is_stable_across_starts(tmp_path: Path) -> None:
     original_port = ports.choose_simulator_port(tmp_path / "port", 8000)
+    # The port saved in the file is reused even though the web port changed.
     assert ports.choose_simulator_port(tmp_path / "port", 9999) == original_port
 
 

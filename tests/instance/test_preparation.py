@@ -19,6 +19,7 @@ WAITING_LOCKS_SQL = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'
 
 @pytest.fixture
 def project_root(tmp_path: Path) -> Path:
+    """A minimal project tree with one migration and one playbook."""
     (tmp_path / "apps" / "timeline" / "migrations").mkdir(parents=True)
     (tmp_path / "apps" / "timeline" / "migrations" / "0001_initial.py").write_text("first")
     (tmp_path / "playbooks").mkdir()
@@ -72,6 +73,7 @@ def test_different_mode_changes_fingerprint(project_root: Path) -> None:
 
 
 def test_interrupted_preparation_does_not_count_as_done(project_root: Path) -> None:
+    # The fingerprint file is first missing, then truncated.
     assert not preparation.is_up_to_date(
         project_root / "prepared.json", preparation.compute_fingerprint(["demo"], [project_root])
     )
@@ -83,6 +85,7 @@ def test_interrupted_preparation_does_not_count_as_done(project_root: Path) -> N
 
 def test_database_from_intermediate_version_is_rejected(db: None) -> None:
     require_upgradable_schema("default")
+    # Make the database look as if an earlier version stopped before this migration.
     MigrationRecorder.Migration.objects.filter(app="incidents", name="0008_what_an_organisation_says").delete()
     with pytest.raises(CommandError, match=r"Nothing was changed\. Start the previous version first"):
         require_upgradable_schema("default")

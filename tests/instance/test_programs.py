@@ -39,6 +39,7 @@ def lock_file(empty_prefix: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_servers_match_lock_file_and_are_downloaded_once(empty_prefix: Path) -> None:
+    # Map package name to version from URLs of the form .../NAME-VERSION-BUILD.conda.
     locked_versions = dict(re.findall(r"/([\w-]+)-([\d.]+)-\w+\.conda ", binaries.RUNTIME_LOCK.read_text()))
     bin_dir = binaries.ensure_database_binaries(NONEXISTENT_DIR, DatabaseUser())
     assert locked_versions["postgresql"] in get_version(bin_dir / "postgres")
@@ -52,6 +53,7 @@ def test_servers_match_lock_file_and_are_downloaded_once(empty_prefix: Path) -> 
 
 
 def test_hash_mismatch_is_rejected(lock_file: Path, empty_prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Copy the real lock file with every SHA-256 hash replaced by zeros.
     lock_file.write_text(re.sub(r"\w{64}", "0" * 64, binaries.ROOT.joinpath(lock_file.name).read_text()))
     monkeypatch.setenv("RATTLER_CACHE_DIR", str(empty_prefix / "cache"))
     with pytest.raises(
@@ -64,6 +66,7 @@ def test_hash_mismatch_is_rejected(lock_file: Path, empty_prefix: Path, monkeypa
 
 
 def test_platform_missing_from_lock_gets_latest_compatible_version(lock_file: Path) -> None:
+    # The lock file is empty, so no platform is pinned; any Postgres 18.x is compatible.
     assert " 18." in get_version(binaries.ensure_database_binaries(NONEXISTENT_DIR, DatabaseUser()) / "postgres")
 
 

@@ -45,6 +45,7 @@ def test_bundle_concatenates_files_in_order_and_is_cached_like_them(
     offsets = [response.text.index(path.read_text()) for path in bundle.paths]
     assert (offsets, response["Cache-Control"]) == (sorted(offsets), IMMUTABLE_CACHE_CONTROL)
     assert browser.get(static(bundle.name), headers={"Accept-Encoding": "gzip"})["Content-Encoding"] == "gzip"
+    # 0123456789ab stands for another version's hash.
     assert browser.get(f"/static/0123456789ab/{bundle.name}")["Cache-Control"] == "no-store"
     # A file modified after the process started must not be cached.
     monkeypatch.setattr(static_files, "PROCESS_STARTED_AT", max(path.stat().st_mtime for path in bundle.paths) - 1)
@@ -73,6 +74,8 @@ def test_version_changes_with_file_content_or_name(tmp_path: Path, settings: Any
     versions = set()
     for name, text in (("one.css", "a"), ("one.css", "b"), ("two.css", "b")):
         (tmp_path / name).write_text(text)
+        # __wrapped__ bypasses the function's cache.
         versions.add(static_files.get_version.__wrapped__())
     assert len(versions) == 3
+    # With no further change, the version is stable.
     assert static_files.get_version.__wrapped__() in versions

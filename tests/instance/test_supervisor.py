@@ -20,11 +20,13 @@ CHILD_NAMES = ("postgres", "valkey", "simulators", "web", "worker")
 
 
 def has_started(data_paths: DataDir, name: str) -> bool:
+    """Return True once the stub child has logged "up", which it does after installing its signal handlers."""
     log = data_paths.log / f"{name}.log"
     return log.exists() and "up" in log.read_text()
 
 
 def test_children_stop_in_order_and_none_remain(data_dir: Path, clean_env: dict[str, str]) -> None:
+    """The "small" scenario runs stubs that append their name to the file "ended" when signalled."""
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
             eventually(lambda name=name: has_started(supervisor.data_dir, name))
@@ -38,6 +40,7 @@ def test_children_stop_in_order_and_none_remain(data_dir: Path, clean_env: dict[
 
 
 def test_children_ignoring_sigterm_are_killed(data_dir: Path, clean_env: dict[str, str]) -> None:
+    """The "deaf" scenario runs stubs that ignore SIGTERM."""
     with SupervisorProcess("deaf", data_dir, clean_env) as supervisor:
         for name in ("web", "worker", "simulators"):
             eventually(lambda name=name: has_started(supervisor.data_dir, name))
@@ -60,6 +63,7 @@ def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         old_pid, log = wait_for_pid(supervisor.data_dir, "web"), supervisor.data_dir.log / "web.log"
         log.unlink()
+        # Every write to /dev/full fails with ENOSPC.
         log.symlink_to("/dev/full")
         os.kill(old_pid, signal.SIGKILL)
         eventually(lambda: "Could not start web (No space left on device)" in supervisor.stderr_path.read_text())
@@ -72,6 +76,7 @@ def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> Non
         "from rollback_portal.instance.terminal import print_message, timed_step\n"
         "print_message('One')\nwith timed_step('Two'): print('still running')"
     )
+    # Writing to a pipe with no reader fails, like writing to a closed terminal.
     read_fd, write_fd = os.pipe()
     os.close(read_fd)
     result = subprocess.run(
@@ -106,6 +111,7 @@ def test_reused_pid_is_not_killed(data_paths: DataDir) -> None:
     with subprocess.Popen(["/bin/sleep", "1000"]) as unrelated_process:
         processes.write_pid_file(data_paths.run, "web", unrelated_process.pid, (signal.SIGKILL,))
         pid_file = data_paths.run / "web.pid"
+        # "birth" identifies when the process started; a different value means that the PID was reused.
         pid_file.write_text(pid_file.read_text().replace('"birth": "', '"birth": "another '))
         assert processes.kill_orphans(data_paths.run) == []
         assert unrelated_process.poll() is None
@@ -173,6 +179,7 @@ def test_large_log_is_rotated_while_process_runs(data_dir: Path, clean_env: dict
             log.flush()
             os.kill(wait_for_pid(supervisor.data_dir, "worker"), signal.SIGKILL)  # wakes the supervisor
             eventually(lambda: web_log.stat().st_size == 0)
+            # The log was truncated in place, so an open file handle keeps working without a restart.
             log.write(b"more\n")
         assert web_log.read_text() == "more\n"
         assert web_log.with_suffix(".log.1").stat().st_size > MAX_LOG_BYTES

@@ -76,6 +76,7 @@ class SupervisorProcess:
 
 
 def has_exited(pid: int) -> bool:
+    """Return True if no running process has this PID."""
     return processes.get_start_token(pid) is None
 
 
