@@ -99,10 +99,12 @@ def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
     lint_response = post_publication(client, body={"comment": "Wide."})
     assert lint_response.status_code == 422
     assert lint_response.json()["code"] == "findings"
+    # Revision 2 is already published.
     RevisionFactory(organisation=mavericks, published=True)
     repeat_response = post_publication(client, f"{URL}/portal-release-rollback/revisions/2")
     assert repeat_response.status_code == 409
     assert repeat_response.json()["code"] == "already_published"
+    # An unknown body field is rejected.
     assert post_publication(client, body={"nope": 1}).status_code == 422
 
 
@@ -111,6 +113,7 @@ def test_scopes_and_permissions_are_enforced(rae, ivo, sam, mavericks):
     assert post_draft(api_client_for(rae, "read")).status_code == 403
     assert post_draft(api_client_for(ivo)).status_code == 403
     RevisionFactory(organisation=mavericks)
+    # Publishing needs the admin scope.
     assert post_publication(api_client_for(rae, "read", "write")).status_code == 403
     assert api_client_for(ivo, "read").get(REVISION_URL).status_code == 200
     assert api_client_for(sam, "read").get(REVISION_URL).status_code == 403

@@ -64,6 +64,7 @@ def test_malformed_fields_never_cause_500(mavericks: Any, rae: Any, path: str) -
         "links-0-title": "a\nb",
     }
     assert browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields).status_code < 500
+    # Post again as a save ("deed" is the form's action) instead of a request for another row ("more").
     assert (
         browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields | {"more": "", "deed": "keep"}).status_code < 500
     )

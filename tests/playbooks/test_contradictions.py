@@ -186,6 +186,7 @@ def get_lint_codes(text: str, case: Contradiction) -> set[str]:
 def test_contradiction_is_detected_until_repaired(case: Contradiction) -> None:
     text = build_playbook("mine", case.text, case.steps)
     assert get_lint_codes(text, case) == {case.code}
+    # `repair` is (old text, new text).
     assert case.repair[0] in text
     assert get_lint_codes(text.replace(*case.repair), case) == set()
 

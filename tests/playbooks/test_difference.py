@@ -124,6 +124,7 @@ def test_diff_lines_have_old_and_new_line_numbers():
     new = MINIMAL_PLAYBOOK.replace('prefix: "share:"', 'prefix: "*"')
     lines = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(new), old_text=MINIMAL_PLAYBOOK, new_text=new).lines
     changed = [(line.kind, line.old_number, line.new_number) for line in lines if line.kind in "-+"]
+    # Line 8, the cache step, is replaced; None means that the line is absent on that side.
     assert changed == [("-", 8, None), ("+", None, 8)]
     assert lines[0].kind == "…"  # unchanged leading lines are collapsed
 

@@ -75,7 +75,7 @@ def test_new_field_is_inserted_in_canonical_order() -> None:
         "when_to_use",
         "steps",
         "messages",
-        "documentation_tasks",
+        "documentation_tasks",  # the standard name of "records"
     ]
     assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3  # one added line per field, none removed
 
@@ -93,6 +93,7 @@ def test_flow_style_document_is_rewritten() -> None:
 
 
 def test_comments_move_with_their_step() -> None:
+    # Move step 1 to position 3.
     text = step_order.move(TEXT, 1, 3)
     assert get_step_names(text) == ["Put it back", "Look", "Turn off the flags"]
     assert "  # Flags first.\n  - name: Turn off the flags" in text
@@ -116,6 +117,7 @@ def test_removed_step_can_be_reinserted() -> None:
 
 def test_new_and_duplicated_steps_are_inserted_at_position() -> None:
     step_lines = step_order.render_step({"name": "Ask the shop", "human": "Call them."})
+    # A position past the end appends.
     assert get_step_names(step_order.insert(TEXT, 99, step_lines))[-1] == "Ask the shop"
     assert get_step_names(step_order.duplicate(TEXT, 1)) == ["Turn off the flags", *get_step_names(TEXT)]
 
@@ -131,6 +133,7 @@ def test_flow_style_steps_can_be_moved() -> None:
 @pytest.mark.parametrize("playbook", load_built_in(), ids=lambda playbook: playbook.definition.slug)
 def test_every_built_in_playbook_can_be_rearranged(playbook: object) -> None:
     text, count = playbook.text, len(playbook.definition.steps)  # type: ignore[attr-defined]
+    # Moving the first step to the end and back must restore the exact text.
     assert step_order.move(step_order.move(text, 1, count), count, 1) == text
     fields = reader.parse_yaml(text).to_python()
     assert set_fields(text, fields) == text

@@ -21,6 +21,7 @@ STEP_NAMES = [step.name for step in parse(MINIMAL_PLAYBOOK).steps]
 
 
 def get_step_names() -> list[str]:
+    """Return the step names in the text that the editor currently holds for the only playbook."""
     return [step.name for step in parse(drafts.get_editor_content(Playbook.objects.get())[0]).steps]
 
 
@@ -34,6 +35,7 @@ def test_steps_reorder_and_unsaved_edits_survive_closed_tab(
     page.get_by_role("link", name=STEP_NAMES[0]).focus()
     page.keyboard.press("Alt+ArrowDown")
     expect(page.get_by_role("button", name="Move step 2 down")).to_be_focused()
+    # The ARIA live region announces the move.
     expect(page.locator("[data-live-said]")).to_have_text(f"“{STEP_NAMES[0]}” is now step 2 of {len(STEP_NAMES)}.")
     page.locator("[data-order] > li").nth(1).drag_to(page.locator("[data-order] > li").nth(0))
     expect(page.get_by_role("heading", name=f"Step 1: {STEP_NAMES[0]}")).to_be_visible()

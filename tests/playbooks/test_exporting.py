@@ -58,4 +58,5 @@ VALID_VALUES = st.recursive(
 def test_every_value_round_trips_through_yaml(document):
     parsed = reader.parse_yaml(yaml_emitting.emit(document)).to_python()
     assert parsed == document
+    # Comparing reprs also catches type changes that == ignores, such as 1 becoming 1.0 or True.
     assert repr(parsed) == repr(document)

@@ -59,6 +59,7 @@ def test_both_spellings_have_the_released_hash_and_keys(text):
     VALIDATOR.validate(parse_yaml(text).to_python())
     definition = parse(text)
     assert content_hash(definition) == RELEASED_HASH
+    # The stored document keeps the deprecated key "ladder", which is on line 14 under either name.
     assert "ladder" in to_document(definition)["approvals"]
     assert definition.source_map.locate("approvals.ladder")[0] == 14
 
@@ -92,6 +93,7 @@ def test_schema_marks_the_old_names_deprecated():
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT], ids=["deprecated", "standard"])
 def test_editor_writes_the_standard_names(text):
+    # `safeguards` and `gives_up_seconds` are the deprecated names of the two fields checked below.
     edited = update_step(set_fields(text, {"safeguards": ["None."]}), 1, {"gives_up_seconds": 9})
     assert "preconditions: [None.]" in edited
     assert "timeout_seconds: 9" in edited

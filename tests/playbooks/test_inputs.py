@@ -72,12 +72,14 @@ def test_json_numbers_and_booleans_are_accepted():
 def test_naive_time_uses_current_time_zone():
     with timezone.override("Australia/Melbourne"):
         inputs = resolve_inputs(PLAYBOOK, {"impact": "a", "restore_to": "2026-07-01 09:05"})
+    # Melbourne is UTC+10 in July. In the default time zone, only the minutes and the UTC suffix are checked.
     assert inputs["restore_to"] == "2026-06-30T23:05:00Z"
     assert resolve_inputs(PLAYBOOK, {"impact": "a", "restore_to": "2026-07-01 09:05"})["restore_to"][-6:] == "05:00Z"
 
 
 def test_number_input_is_converted_for_actions():
     inputs = resolve_inputs(PLAYBOOK, {"impact": "7", "share": "12.5"})
+    # "share" is a number input and is converted; "impact" is a text input and stays a string.
     assert (to_placeholder_values(PLAYBOOK, inputs)["share"], to_placeholder_values(PLAYBOOK, inputs)["impact"]) == (
         12.5,
         "7",

@@ -29,6 +29,7 @@ def get_findings(text: str, organisation_context: OrganisationContext | None = N
 
 
 def build_team_catalogue(organisation_context: OrganisationContext) -> Catalogue:
+    """Return a catalogue with the roles of `TEAM`; a role mapped to "" exists but has no holder."""
     holders = {role: frozenset({person} - {""}) for role, person in TEAM.items()}
     return replace(
         get_installed_catalogue(), people_roles=frozenset(TEAM), context=replace(organisation_context, holders=holders)
@@ -241,6 +242,7 @@ def test_valid_playbook_has_no_findings(text: str) -> None:
 )
 def test_organisation_specific_problems_are_reported(text: str, code: str, message: str) -> None:
     stale = (("review_every_days", "Review was due 10 days ago."),) if "review_every" in text else ()
+    # "half-done" is a playbook that exists but is not published.
     findings = get_findings(text, OrganisationContext(playbooks={"half-done": None}, stale=stale))
     assert [(finding.code, finding.message[: len(message)]) for finding in findings] == [(code, message)]
 
@@ -259,12 +261,14 @@ def test_approver_role_without_restore_permission_is_reported() -> None:
     restore_steps = f"steps:\n{RESTORE_STEP}"
     message = "Required approver “technical-lead” lacks permission to approve a restore in production, so this playbook"
     assert get_permission_errors("technical-lead", restore_steps) == [f"{message} cannot run in production."]
+    # No error if the role may approve restores, or if the playbook has no restore step.
     assert (get_permission_errors("cto", restore_steps), get_permission_errors("technical-lead")) == ([], [])
 
 
 def test_cadence_placeholder_without_cadence_is_an_error() -> None:
     chat_step = "  - {name: Tell, use: chat.post, with: {text: 'Next in {playbook.update_cadence_minutes} minutes'}}\n"
     text = f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}{chat_step}"
+    # The chat step is step 3, on line 7.
     assert [(finding.level, finding.code, finding.step, finding.line) for finding in get_findings(text)] == [
         ("error", "promise_without_timer", 3, 7)
     ]

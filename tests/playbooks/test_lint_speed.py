@@ -41,6 +41,7 @@ def test_other_playbooks_are_loaded_once(mavericks: Organisation, django_assert_
         library.build_catalogue(mavericks.pk)
     with django_assert_num_queries(3):
         lint_context = library.build_catalogue(mavericks.pk).context
+    # All three playbooks must be present with their definitions, although the texts came from the cache.
     assert [definition.slug for definition in (lint_context.playbooks or {}).values() if definition] == list(
         lint_context.playbooks or {}
     )
@@ -50,6 +51,7 @@ def test_other_playbooks_are_loaded_once(mavericks: Organisation, django_assert_
 def test_cached_playbook_is_reloaded_after_name_erasure(mavericks: Organisation) -> None:
     revision = RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK, published=True)
     (before,) = library.list_published(mavericks.pk)
+    # Erasure edits a published revision in place, which is otherwise forbidden.
     with constraints_disabled():
         Revision.objects.filter(pk=revision.pk).update(content=MINIMAL_PLAYBOOK.replace("name: Portal", "name: Erased"))
     (after,) = library.list_published(mavericks.pk)

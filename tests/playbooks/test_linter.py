@@ -23,6 +23,7 @@ def get_lint_codes(text, level=None):
 def test_example_playbook_has_no_errors():
     lint_report = build_report(parse(MINIMAL_PLAYBOOK), CATALOGUE)
     assert not lint_report.errors
+    # The one warning: the cache step does not declare its data loss.
     assert {finding.code for finding in lint_report.warnings} == {"loss_not_named"}
     assert lint_report.rules_passed == len(RULES) - 1
 
@@ -87,6 +88,7 @@ def test_rollback_must_be_followed_by_check():
     unverified = HEADER + "steps:\n  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
     assert get_lint_codes(unverified) == {"not_verified"}
     assert get_lint_codes(unverified + CHECK_STEP) == set()
+    # A check before the rollback does not verify it.
     assert get_lint_codes(
         HEADER + "steps:\n" + CHECK_STEP + "  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
     ) == {"not_verified"}
@@ -117,6 +119,7 @@ def test_unknown_role_is_reported():
 
 
 def test_errors_sort_first_and_format_as_sentences():
+    # The duplicate check steps cause a warning on an earlier line than the error.
     text = (
         HEADER + "steps:\n" + CHECK_STEP + CHECK_STEP + "  - {name: A, use: cache.delete_prefix, with: {prefix: '*'}}\n"
     )
@@ -168,6 +171,7 @@ def test_step_description_lists_providers_that_accept_its_parameters():
     text = (
         f"version: 1\nslug: told\nname: Told\napprovals: {{any_of: [cto]}}\nsteps:\n  - {email_step}\n  - {http_step}\n"
     )
+    # "what" is a step's description, prefixed with the providers that could run it.
     email_description, http_description = (row["what"] for row in build_step_rows(parse(text)))
     assert email_description == "Resend or Email server (SMTP): Send an email"
     assert http_description == "HTTP: Send an HTTP request and validate the response"

@@ -158,6 +158,7 @@ def test_team_matrices_have_no_internal_conflicts():
     ],
 )
 def test_rules_overlap_when_they_match_same_case(fields_a, fields_b, expected):
+    """Overlap is symmetric. `wrong` lists the symptoms that a rule matches; omitted, it matches all."""
     rules = DecisionRule("one", **fields_a), DecisionRule("other", **fields_b)
     assert rules_overlap(*rules) is rules_overlap(*rules[::-1]) is expected
 
@@ -183,9 +184,12 @@ def test_exception_overrides_general_rule_and_unreachable_milder_row_conflicts(b
     rows = [MatrixRow(DecisionRule("rule", **broad), "a", "A"), MatrixRow(DecisionRule("narrow", **narrow), "b", "B")]
     verdict = assess(rows, Symptoms(Symptom.SLOW, 10))
     assert verdict.severity == expected_severity
+    # The broad rule is overruled only when the result is milder than its own severity.
     assert [row.rule.issue for row in verdict.overruled] == (["rule"] if broad["severity"] < expected_severity else [])
     assert rules_conflict(rows[0].rule, rows[1].rule) is rules_conflict(rows[1].rule, rows[0].rule)
+    # The rules conflict only when the narrow rule's milder severity can never apply.
     assert rules_conflict(rows[0].rule, rows[1].rule) is (expected_severity < narrow["severity"])
+    # For other symptoms, the broad rule applies or nothing does.
     assert assess(rows, Symptoms(Symptom.ERRORS, 30)).severity in {broad["severity"], ""}
 
 
@@ -213,6 +217,7 @@ def test_severity_is_monotonic_without_upper_bounds(rule_specs, percent_a, perce
 
 @given(st.sets(percents, min_size=1, max_size=3), percents, percents)
 def test_severity_is_monotonic_across_adjacent_ranges(limits, percent_a, percent_b):
+    """Consecutive ranges with rising severity cover every percentage; as strings, "P0" sorts lowest."""
     edges = [None, *sorted(limits), None]
     rows = [
         MatrixRow(DecisionRule("x", above_percent=low, up_to_percent=high, severity=severity), "a", "A")
@@ -221,4 +226,5 @@ def test_severity_is_monotonic_across_adjacent_ranges(limits, percent_a, percent
     severity_for_fewer, severity_for_more = (
         assess(rows, Symptoms(percent=percent)).severity for percent in sorted((percent_a, percent_b))
     )
+    # "" would mean that no range matched.
     assert "" < severity_for_more <= severity_for_fewer

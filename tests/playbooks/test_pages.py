@@ -17,11 +17,13 @@ DELETE_ALL_PLAYBOOK = MINIMAL_PLAYBOOK.replace('"share:"', '"*"')
 
 
 def get_hidden_field(response, name):
+    """Return the numeric value of a hidden form field in the response, or "" if it has none."""
     match = re.search(rf'name="{name}"(?: value="(\d+)")?', response.content.decode())
     return match[1] or ""
 
 
 def save_draft(client, content, page, **fields):
+    """Post the editor form with the revision number and edit count from `page`, which detect concurrent edits."""
     version_fields = {name: get_hidden_field(page, name) for name in ("number", "edits")}
     return client.post(f"{PLAYBOOK_URL}/draft/", {"content": content, "comment": "", **version_fields, **fields})
 
@@ -33,6 +35,7 @@ def test_list_shows_published_revision_and_draft(mavericks, ivo):
     assert "Portal release rollback" in html
     assert "Founder and Client Success Lead" in html
     assert f'href="{PLAYBOOK_URL}/revisions/2/"' in html
+    # Ivo can only read playbooks.
     assert "You do not have permission to" in html
     assert "New playbook" not in html
 
@@ -60,6 +63,7 @@ def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
     assert save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page).status_code == 302
     page = client.get(f"{PLAYBOOK_URL}/draft/")
     assert "Step 4 check timeout increased" in page.content.decode()
+    # `deed` is the form's submit action.
     response = save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page, deed="publish", comment="The portal starts slowly.")
     assert response.headers["Location"] == f"{PLAYBOOK_URL}/"
     second_revision = Revision.objects.get(number=2)
@@ -72,6 +76,7 @@ def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
 def test_edit_can_be_saved_and_published_in_one_request(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
     client = browser_for(rae)
+    # `deed` is the form's submit action.
     save_draft(client, LONGER_TIMEOUT_PLAYBOOK, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment="Longer.")
     assert Playbook.objects.get().published.content == LONGER_TIMEOUT_PLAYBOOK
 
@@ -83,6 +88,7 @@ def test_rejected_publication_shows_error_and_saves_nothing(mavericks, rae):
         (DELETE_ALL_PLAYBOOK, "Wide.", "would delete every key"),
         (LONGER_TIMEOUT_PLAYBOOK, "", "Enter a change description"),
     ):
+        # `deed` is the form's submit action.
         response = save_draft(client, content, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment=comment)
         assert response.status_code == 422
         assert expected_error in response.content.decode()
@@ -118,6 +124,7 @@ def test_stale_edit_conflicts_with_newly_published_revision(mavericks, rae, ada)
     RevisionFactory(organisation=mavericks, published=True)
     rae_client, ada_client = browser_for(rae), browser_for(ada)
     pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
+    # Rae publishes (`deed` is the submit action) while Ada's editor still shows revision 1.
     save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0], deed="publish", comment="The portal starts slowly.")
     stale_text = MINIMAL_PLAYBOOK.replace("Tell the team", "Tell everybody")
     conflict = save_draft(ada_client, stale_text, pages[1])
@@ -142,6 +149,7 @@ def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
 
 def test_new_playbook_is_saved_as_draft(mavericks, rae):
     client = browser_for(rae)
+    # Submit the editor's starter text, whose slug is "my-rollback".
     text = re.search(r"<textarea[^>]*>\s*(.*?)</textarea>", client.get("/playbooks/new/").content.decode(), re.S)[1]
     content = text.replace("&quot;", '"')
     response = client.post("/playbooks/drafts/", {"content": content})

@@ -33,6 +33,7 @@ def get_problems(text):
 
 
 def assert_valid_problems(error):
+    """Assert that the error lists between 1 and 50 problems, the most that the parser reports, each with a message."""
     assert 1 <= len(error.problems) <= 50
     assert all(problem.message for problem in error.problems)
 
@@ -56,6 +57,7 @@ def test_every_field_is_parsed():
     assert playbook.triggers[1].for_minutes == 10
     assert playbook.approvals.needed == 2
     assert playbook.approvals_for("P0").needs_no_approval
+    # P1 overrides the approvers and due time, and inherits the expiry and escalation policy (`ladder`).
     escalation_levels = (EscalationLevel(5, ("on-call-engineer",)), EscalationLevel(15, ("cto", "founder")))
     assert playbook.approvals_for("P1") == Approvals(
         ("cto",), due_minutes=10, expires_minutes=90, ladder=escalation_levels

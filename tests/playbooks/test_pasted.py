@@ -64,6 +64,7 @@ def test_non_breaking_space_in_text_is_preserved() -> None:
 
 
 def test_error_in_fenced_block_uses_original_line_number() -> None:
+    # The opening fence is line 1, so the misspelt "nam" key is on line 4.
     with pytest.raises(InvalidPlaybookError, match="line 4"):
         parse(
             f"```yaml\n{TILL_PLAYBOOK.replace('name: Till', 'nam: Till')}```\n".replace(

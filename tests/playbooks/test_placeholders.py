@@ -53,6 +53,7 @@ def test_missing_value_error_names_placeholder():
     "name", ["x.__class__", "0.__class__", "release", "release.version.x", "inputs.b", "__import__"]
 )
 def test_unknown_names_are_rejected(name):
+    # The second argument holds the declared input names.
     assert get_name_error(name, {"a"})
 
 

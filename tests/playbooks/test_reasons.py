@@ -38,11 +38,13 @@ def create_draft(organisation: Organisation, by: Person, content: str = SHOP_PLA
 
 
 def get_reasons(revision: Revision) -> list[tuple[str, str, str]]:
+    """Return the revision's stored justifications as (warning code, reason, author)."""
     revision.refresh_from_db()
     return [(entry["code"], entry["reason"], entry["by"]) for entry in revision.reasons]
 
 
 def get_keys(content: str, code: str, catalogue: Catalogue | None = None) -> set[str]:
+    """Return the unique keys, which justifications are stored under, of the findings with this code."""
     findings = lint(parse(content), catalogue or get_installed_catalogue())
     return {finding.key for finding in findings if finding.code == code}
 
@@ -77,6 +79,7 @@ def test_warnings_with_same_code_and_path_have_different_keys() -> None:
 def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None:
     revision = create_draft(mavericks, rae)
     lifecycle.publish(revision, by=rae, comment="A first one.")
+    # The draft's two warnings: no approval is required, and "<time>" is not filled in.
     assert get_reasons(revision) == [
         ("nobody_agrees", "A first one.", "Rae"),
         ("looks_unresolved", "A first one.", "Rae"),
@@ -84,6 +87,7 @@ def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None
 
 
 def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae: Person) -> None:
+    # A reason for one warning by its code, and a default reason for the rest.
     initial_reasons = Justifications({"nobody_agrees": "It only looks."}, "A template.")
     lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", justifications=initial_reasons)
     # The warnings are unchanged, so their justifications carry over.
@@ -144,6 +148,7 @@ def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisatio
 
 
 def _publish(client: Client, html: str, reason: str) -> str:
+    """Publish revision 2 from the given form page with this justification, and return its state."""
     edits_match = re.search(r'name="edits" value="(\d+)"', html)
     assert edits_match is not None
     client.post(

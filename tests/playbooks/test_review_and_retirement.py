@@ -68,6 +68,7 @@ def test_draft_cannot_bypass_reviewers_of_published_revision(mavericks: Any, rae
         lifecycle.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First"
     )
     cast_review_vote(first_revision, tess, "approve")
+    # The new draft names no reviewers, but those of the published revision must still approve it.
     second_revision = lifecycle.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK)
     assert lifecycle.publish(second_revision, by=rae, comment="Alone").state == "draft"
 

@@ -60,6 +60,7 @@ def build_query_dict(form: SectionForm, **overrides: Any) -> QueryDict:
 def test_every_field_belongs_to_exactly_one_section() -> None:
     section_fields = [name for section in sections.SECTIONS for name in section.fields]
     assert len(section_fields) == len(set(section_fields))
+    # Only these fields have no section.
     assert set(get_playbook_specs()) - set(section_fields) == {"version", "slug", "steps", "description"}
 
 
@@ -78,6 +79,7 @@ def published_revision(mavericks: Any) -> Revision:
 
 def test_section_is_saved_to_draft(published_revision: Revision, rae: Any) -> None:
     client = browser_for(rae)
+    # "agreement" is the approvals section.
     form = client.get(f"{SECTIONS_URL}/agreement/").context["form"]
     client.post(f"{SECTIONS_URL}/agreement/", build_post_data(form, **{"approvals-due_minutes": "7"}))
     draft = Revision.objects.get(number=2)
@@ -157,6 +159,7 @@ def test_rows_can_be_added_and_removed(published_revision: Revision, rae: Any) -
 def test_selected_approval_mode_replaces_previous_rule(
     original_rule: str, selections: dict[str, Any], expected_rule: str
 ) -> None:
+    """Changing a P0 rule's mode (`who`) or approvers (`voters`) in the form gives the expected YAML rule."""
     section = sections.SECTIONS_BY_SLUG["agreement"]
     default_rule = "all_of: [founder, client-success-lead], due_minutes: 5"
     content = MINIMAL_PLAYBOOK.replace(default_rule, f"any_of: [founder], by_severity: {{P0: {{{original_rule}}}}}")
@@ -173,6 +176,7 @@ def test_selected_approval_mode_replaces_previous_rule(
 
 @pytest.mark.parametrize("mode", ["all", "any"])
 def test_roles_are_required_when_approval_is_required(mode: str) -> None:
+    # "agreement" is the approvals section; `who` is the approval mode and `voters` the approver roles.
     section = sections.SECTIONS_BY_SLUG["agreement"]
     form = build_form(
         section,
@@ -184,6 +188,7 @@ def test_roles_are_required_when_approval_is_required(mode: str) -> None:
 
 def test_approval_is_waived_only_for_selected_severity(published_revision: Revision, rae: Any) -> None:
     content, _ = drafts.get_editor_content(published_revision.playbook)
+    # "agreement" is the approvals section; the mode (`who`) "nobody" waives approval.
     section = sections.SECTIONS_BY_SLUG["agreement"]
     form = build_form(
         section, content, build_query_dict(build_form(section, content), **{"approvals-by_severity-P0-who": "nobody"})

@@ -66,12 +66,14 @@ def test_portal_rollback_follows_team_procedure():
     assert playbook.approvals.due_minutes == 5
     assert (playbook.target_minutes, playbook.rto_minutes, playbook.update_cadence_minutes) == (30, 60, 15)
     paths = [step.check.path for step in playbook.steps if isinstance(step, CheckStep) and step.check.path]
+    # Five different URL paths are checked.
     assert len(set(paths)) == 5
 
 
 def test_playbook_fits_only_where_required_roles_are_connected():
     portal = BY_SLUG["portal-release-rollback"]
     required_roles = frozenset({"hosting", "flags", "cache", "chat", "paging", "code", "tracker", "metrics"})
+    # The arguments are the organisation, its services and its connected roles.
     assert portal.applies_to("motion-mavericks", frozenset({"portal"}), required_roles | {"mail"})
     assert not portal.applies_to("motion-mavericks", frozenset({"portal"}), required_roles - {"paging"})
     assert not portal.applies_to("pulse", frozenset({"portal"}), required_roles)

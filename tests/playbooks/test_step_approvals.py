@@ -105,6 +105,7 @@ def test_step_approvals_can_be_edited_in_form(mavericks, rae):
         "approvals-voters": ["founder", "technical-lead"],
         "approvals-due_minutes": "7",
     }
+    # `number` and `edits` identify the version that the form was loaded from.
     response = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | approval_fields | {"number": "1"})
     assert response.status_code == 302, response.content.decode()
     step = parse(Revision.objects.get(number=2).content).steps[2]
@@ -117,7 +118,10 @@ def test_step_approvals_can_be_edited_in_form(mavericks, rae):
 
 def test_changing_step_approvals_leaves_other_steps_intact():
     new_text = update_step(
-        WITH_GATE, 6, {"approvals": {"all_of": ["cto"], "any_of": None, "needed": None, "due_minutes": 3}}
+        # Step 6 is the gate; None removes a field.
+        WITH_GATE,
+        6,
+        {"approvals": {"all_of": ["cto"], "any_of": None, "needed": None, "due_minutes": 3}},
     )
     assert parse(new_text).steps[:5] == parse(WITH_GATE).steps[:5]
     assert parse(new_text).steps[5].approvals == Approvals(all_of=("cto",), due_minutes=3)

@@ -34,11 +34,13 @@ def get_step_names(playbook: Playbook) -> list[str]:
 
 
 def get_steps_digest(playbook: Playbook) -> str:
+    """Return the digest of the current steps, which forms post as "seen" to detect concurrent changes."""
     return step_actions.compute_steps_digest(get_draft_text(playbook))
 
 
 def test_move_button_reorders_step_and_keeps_focus(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
+    # "seen" is the digest of the steps that the page showed.
     response = client.post(f"{STEPS_URL}/1/move/", {"to": "down", "seen": get_steps_digest(playbook)})
     assert response.headers["Location"] == f"{STEPS_URL}/2/?pressed=down"
     assert get_step_names(playbook)[:2] == [STEP_NAMES[1], STEP_NAMES[0]]

@@ -28,6 +28,7 @@ def test_updating_step_changes_only_its_lines(text):
     assert parse(new_text).steps[0].name == "Now: another #1"
     assert parse(new_text).steps[0].gives_up_seconds == 77
     assert parse(new_text).steps[1:] == parse(text).steps[1:]
+    # At most two lines, one for each changed field, may differ.
     unchanged_lines = [line for line in text.splitlines() if line in new_text.splitlines()]
     assert len(unchanged_lines) >= len(text.splitlines()) - 2
 
@@ -54,6 +55,7 @@ def test_crlf_is_normalised_to_lf():
 def test_step_form_saves_changes_to_draft(mavericks, rae):
     RevisionFactory(organisation=mavericks, content="# kept\n" + MINIMAL_PLAYBOOK, published=True)
     client = browser_for(rae)
+    # "with-prefix" is the step's `prefix` parameter, and "number" the revision that the form was loaded from.
     response = client.post(
         f"{PLAYBOOK_URL}/draft/steps/3/",
         {"name": "Clear links", "with-prefix": "link:", "gives_up_seconds": "90", "on_failure": "halt", "number": "1"},
@@ -77,6 +79,7 @@ def test_check_and_message_steps_have_specific_fields(mavericks, rae):
     )
     check = parse(Revision.objects.get(number=2).content).steps[3].check
     assert (check.path, check.status, check.within_seconds) == ("/health", 204, 30)
+    # The first save created draft 2, which `number` and `edits` now refer to.
     invalid_data = {
         "name": "Tell",
         "with-text": "{nobody.knows}",
@@ -107,6 +110,7 @@ def test_form_follows_concurrently_moved_step(mavericks, rae, ada):
     playbook = RevisionFactory(organisation=mavericks, published=True).playbook
     client = browser_for(rae)
     form = build_post_data(client.get(f"{PLAYBOOK_URL}/draft/steps/3/").context["form"], **{"with-prefix": "link:"})
+    # Ada moves step 3 up while Rae's form is open, so the conflict page continues at position 2.
     step_actions.move(playbook, 3, "up", by=ada, expected_digest=step_actions.compute_steps_digest(MINIMAL_PLAYBOOK))
     conflict = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form)
     assert conflict.status_code == 409

@@ -60,6 +60,7 @@ def test_switching_alias_leaves_others_and_does_not_pin(
     aliases = vercel.live(access).addresses
     assert {name for name, deployment in aliases.items() if deployment == PREVIOUS} == {ALIAS}
     assert vercel.pinned(access) is None
+    # Without a pin, the next production deployment takes the alias over.
     pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     assert vercel.observe(access, SWITCH).identity == {"serves": pushed["deployment"]}
     assert any("takes over the domain" in line for line in vercel.list_lasting_effects(SWITCH))
@@ -138,6 +139,7 @@ def test_redeploy_completes_only_when_live(
 def test_build_with_another_steps_marker_is_ignored(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
+    # Each step tags its build with a marker; this build carries a different one.
     vercel.apply(access, REDEPLOY, replace(attempt_context, marker="rp-marker-2"))
     assert vercel.observe(access, REDEPLOY, attempt_context).seen is ObservedState.OTHER
 
@@ -145,6 +147,7 @@ def test_build_with_another_steps_marker_is_ignored(
 def test_redeploy_while_pinned_fails_and_advises_promotion(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # A rollback pins production, so later builds do not go live.
     vercel.apply(access, ActionCall("rollback", {"deployment": PREVIOUS}), attempt_context)
     simulators.advance(30)
     vercel.apply(access, REDEPLOY, attempt_context)

@@ -68,6 +68,7 @@ def test_snapshot_has_metadata_but_no_values(vercel: Vercel, access: ConnectionC
     assert isinstance(vercel, SupportsVariables)
     snapshot = {variable.name: variable for variable in vercel.variables(access, FINGERPRINT_KEY)}
     assert list(snapshot) == ["MAIL_API_KEY", "PUBLIC_API_URL", "SHARE_SIGNING_KEY_ID"]
+    # MAIL_API_KEY is sensitive, so its value cannot be read.
     assert [variable.readable for variable in snapshot.values()] == [False, True, True]
     assert all(variable.changed_at for variable in snapshot.values())
     # The domain is part of the value of PUBLIC_API_URL.
@@ -82,6 +83,7 @@ def test_deleted_variable_is_recreated_under_sensitive_policy(
     simulators: Simulators,
 ) -> None:
     account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, NAME)['id']}")
+    # The team's policy makes every new variable sensitive.
     simulators.update_settings("vercel", sensitive_policy="on")
     assert vercel.observe(access, RESTORE_VARIABLE, attempt_context).seen is ObservedState.OTHER
     assert vercel.apply(access, RESTORE_VARIABLE, attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -94,6 +96,7 @@ def test_visibility_field_takes_precedence_over_type() -> None:
         variables._parse_variable({**row, **overrides})
         for overrides in ({}, {"visibility": "secret"}, {"visibility": "config"})
     ]
+    # Only "secret" visibility makes an encrypted variable unreadable.
     assert [variable.readable for variable in parsed_variables if variable] == [True, False, True]
 
 
@@ -107,6 +110,7 @@ def test_reauthentication_challenge_is_explained(vercel: Vercel, serve: Serve) -
 def test_changes_between_builds_and_current_state_are_listed(
     pulled: str, vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
+    # Vercel returns sensitive values as empty strings or leaves them out.
     simulators.update_settings("vercel", sensitive_in_pull=pulled)
     before, live = vercel.variables(access, FINGERPRINT_KEY, PREVIOUS), vercel.variables(access, FINGERPRINT_KEY, LIVE)
     assert [(change.name, change.kind) for change in diff_variables(before, live)] == [(NAME, "changed")]
@@ -122,6 +126,7 @@ def test_changes_between_builds_and_current_state_are_listed(
 def test_diff_falls_back_to_timestamps_without_build_variables(
     vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
+    # Make Vercel withhold the variables of past builds; the old value (`before`) is then unknown.
     simulators.update_settings("vercel", tells_deployment_env=False)
     differences = diff_variables(
         vercel.variables(access, FINGERPRINT_KEY, PREVIOUS), vercel.variables(access, FINGERPRINT_KEY)
@@ -131,6 +136,7 @@ def test_diff_falls_back_to_timestamps_without_build_variables(
 
 def test_every_page_of_variables_is_read(vercel: Vercel, access: ConnectionConfig, simulators: Simulators) -> None:
     all_variables = vercel.variables(access, FINGERPRINT_KEY)
+    # One variable per page.
     simulators.update_settings("vercel", env_page=1)
     assert vercel.variables(access, FINGERPRINT_KEY) == all_variables
 
@@ -165,6 +171,7 @@ def test_values_are_fetched_individually_when_pull_is_forbidden(vercel: Vercel, 
     config = replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url)
     (variable,) = vercel.variables(config, FINGERPRINT_KEY)
     assert variable.readable
+    # Fingerprints are keyed, so they cannot be compared with guessed values.
     assert vercel.variables(config, b"another key")[0].fingerprint != variable.fingerprint
 
 
@@ -184,6 +191,7 @@ def test_restore_never_discloses_value(
     outputs: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, attempt_context)]
     outputs += [vercel.verify(access, call, attempt_context), vercel.observe(access, call)]
     outputs.append(vercel.examine(access, ActionCall("variables_unchanged", {"deployment": PREVIOUS})))
+    # outputs[2] is the result of verify().
     assert outputs[2].proof is VerificationStatus.SATISFIED
     assert get_variable(account, NAME)["value"] == SECRET
     for text in (SECRET, "wrong-value-after-it"):
@@ -194,6 +202,7 @@ def test_restore_never_discloses_value(
 def test_restored_variable_is_live_only_after_redeploy(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The default check compares the earlier build with the project's settings; this one with the live build.
     live_check = ActionCall("variables_unchanged", {"deployment": PREVIOUS, "compared_with": "live"})
     assert vercel.examine(access, UNCHANGED_CHECK).holds is False
     vercel.apply(access, RESTORE_VARIABLE, attempt_context)
@@ -207,6 +216,7 @@ def test_restored_variable_is_live_only_after_redeploy(
 def test_redeploy_with_stale_variables_is_detected(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Make redeploys reuse the original build's variables instead of the current ones.
     simulators.update_settings("vercel", redeploy_env="original")
     vercel.apply(access, RESTORE_VARIABLE, attempt_context)
     vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), attempt_context)
@@ -253,6 +263,7 @@ def test_sensitive_variable_needs_operator(
 def test_build_without_readable_variables_needs_operator(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Make Vercel withhold the variables of past builds.
     simulators.update_settings("vercel", tells_deployment_env=False)
     outcome = vercel.apply(access, RESTORE_VARIABLE, attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
@@ -340,6 +351,7 @@ def test_value_echoed_in_error_is_redacted(
         replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, attempt_context
     )
     assert SECRET not in repr(outcome)
+    # A 402 is explained as a plan limit, without its status code.
     assert str(status) in outcome.message or status == 402
 
 
@@ -357,4 +369,5 @@ def test_check_lists_differences_and_flags_unreadable_values(
 
 def test_unreadable_check_is_inconclusive(vercel: Vercel, serve: Serve) -> None:
     server = serve(respond_by_route({}))
+    # None means that the result is unknown.
     assert vercel.examine(replace(STUB_ACCESS, base_url=server.url), UNCHANGED_CHECK).holds is None

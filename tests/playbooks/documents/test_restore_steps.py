@@ -143,6 +143,7 @@ def test_wrappers_and_continuations_do_not_change_the_result(command: str, wrapp
     script = command
     for wrap in wrappers:
         script = wrap(script)
+    # Turn the first `breaks` spaces into backslash continuations; the result must be one logical line.
     (line,) = logical_lines(script.replace(" ", " \\\n  ", breaks))
     assert is_restore_command(line) == (command in RESTORES)
 
