@@ -67,6 +67,7 @@ def test_api_returns_check_result_and_records_audit_event(team: Organisation, co
 
 
 def test_unreadable_source_gives_unknown_result(team: Organisation, connection: Connection, vendor: FakeVendor) -> None:
+    # The vendor responds with 503, so `holds` is None (unknown).
     vendor.broken = 503
     payload = post_check(team, connection, RATE_CHECK).json()
     assert payload["holds"] is None
@@ -114,6 +115,7 @@ def test_page_runs_check_and_shows_result(team: Organisation, connection: Connec
     response = client.post(f"{url}examinations/", {**RATE_FORM_DATA, "loss_share-window_minutes": "1"})
     assert response.status_code == 422
     assert "requires a window of at least 5 minutes" in response.content.decode()
+    # The fake vendor's health check reports a healthy part as "<part> is well."
     response = client.post(f"{url}examinations/", {"check": "health", "health-part": "api"})
     assert "api is well." in response.content.decode()
     assert client.post(f"{url}examinations/", {"check": "guess"}).status_code == 422

@@ -226,6 +226,7 @@ def test_public_ports_restricts_allowed_ports() -> None:
 
 
 def test_dns_rebinding_is_blocked_at_connect_time() -> None:
+    # The host resolves to a public address when validated, and to loopback when used.
     dns_results = [["93.184.215.14"], ["127.0.0.1"]]
 
     def rebinding(host: str, seconds: float) -> Sequence[IPAddress]:
@@ -286,6 +287,7 @@ def test_public_hosts_are_reached_through_configured_proxy(
     assert send_get("http://api.example/v1", policy).status == 200
     tunnel, request = proxy.requests
     assert (tunnel.method, tunnel.target) == ("CONNECT", "api.example:80")
+    # The Base64 of "ada:p@ss", from the proxy URL.
     assert tunnel.headers["proxy-authorization"] == "Basic YWRhOnBAc3M="
     assert (request.target, request.headers["host"]) == ("/v1", "api.example")
 
@@ -328,6 +330,7 @@ def test_unresponsive_first_address_falls_back_to_next() -> None:
 
     assert happy_eyeballs.connect_first(dial, [dead_address, live_address], 3) is stream
     release.set()
+    # IPv6 and IPv4 addresses are tried alternately.
     assert happy_eyeballs.interleave_families([dead_address, dead_address, live_address]) == [
         dead_address,
         live_address,
@@ -335,12 +338,14 @@ def test_unresponsive_first_address_falls_back_to_next() -> None:
     ]
     for thread in [candidate for candidate in threading.enumerate() if candidate.name == "connect"]:
         thread.join(5)
+    # The connection that completes after the race is decided must be closed.
     late_stream.close.assert_called_once()
 
 
 def test_cached_dns_result_is_used_on_temporary_failure_but_not_nxdomain(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    # Three lookups in turn: a success, a temporary failure (EAI_AGAIN) and NXDOMAIN (EAI_NONAME).
     dns_results: list[Any] = [[(0, 0, 0, "", ("192.0.2.1", 0))], socket.gaierror(socket.EAI_AGAIN, "Try again")]
     dns_results += [socket.gaierror(socket.EAI_NONAME, "No such name")]
 

@@ -50,6 +50,7 @@ def test_status_code_maps_to_outcome_kind(status: int, kind: OutcomeKind) -> Non
     assert outcome.kind is kind
     assert outcome.status == status or kind is OutcomeKind.REJECTED
     assert "Example returned" in outcome.message
+    # Matches both "Nothing" and "nothing"; only an ambiguous outcome cannot make that promise.
     assert ("othing was changed" in outcome.message) == (kind is not OutcomeKind.AMBIGUOUS)
 
 

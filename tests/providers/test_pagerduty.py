@@ -55,6 +55,7 @@ def test_repeated_trigger_creates_one_incident(
     assert observation.seen is ObservedState.DESIRED
     incidents = simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"].values()
     assert [incident["title"] for incident in incidents].count("Portal release broken") == 1
+    # Another step has a different idempotency key, so this incident is not its own.
     other_attempt = replace(attempt_context, idempotency_key="idem-2")
     assert pagerduty.observe(access, TRIGGER, other_attempt).seen is ObservedState.OTHER
 
@@ -152,6 +153,7 @@ def test_conflict_is_ambiguous_if_incidents_cannot_be_listed(
 ) -> None:
     server = serve(
         respond_by_route(
+            # PagerDuty also returns error 2001 for a duplicate incident key, which only the listing could confirm.
             {"POST /incidents": respond_with(400, {"error": {"code": 2001}}), "GET /incidents": respond_with(403, {})}
         )
     )
@@ -198,6 +200,7 @@ def test_status_change_is_idempotent(
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    # Whether PagerDuty refuses or accepts a repeated status change.
     simulators.update_settings("pagerduty", repeats=repeats)
     for attempt in (attempt_context, second_attempt):
         assert pagerduty.apply(access, call, attempt).kind is OutcomeKind.SUCCEEDED
@@ -227,6 +230,7 @@ def test_incident_triggered_with_key_is_resolved_by_key(
     attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    # Whether PagerDuty returns the deduplication key on the incident or only on its alerts.
     simulators.update_settings("pagerduty", event_keys=event_keys)
     access = connect("pagerduty")
     trigger, resolve = (

@@ -26,6 +26,7 @@ class BuggyAdapter:
         self._adapter, self._bugs = registry.get_provider("launchdarkly"), bugs
 
     def __getattr__(self, name: str) -> Any:
+        """Return the adapter's attribute; a method with a bug calls `bug(original_method, *args)` instead."""
         original = getattr(self._adapter, name)
         bug = self._bugs.get(name)
         return original if bug is None else lambda *args: bug(original, *args)
@@ -37,6 +38,8 @@ def _apply_twice(apply: Any, access: Any, call: Any, attempt: Any) -> Any:
 
 
 def _swap_outcome(kind: OutcomeKind, replacement: OutcomeKind) -> Callable[..., Any]:
+    """Return a bug for `apply` that reports outcomes of `kind` as `replacement`."""
+
     def bug(apply: Any, *args: Any) -> Any:
         outcome = apply(*args)
         return replace(outcome, kind=replacement) if outcome.kind is kind else outcome

@@ -39,6 +39,7 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def run_check(posthog: Provider, access: ConnectionConfig, check: str, **parameters: Any) -> CheckResult:
+    """Run a check with a five-minute window and an upper limit of 5, unless `parameters` override them."""
     return posthog.examine(access, ActionCall(check, {**DEFAULT_PARAMETERS, **parameters}))
 
 
@@ -49,6 +50,7 @@ def test_user_metrics_recover_after_rollback(
     simulators: Simulators,
     attempt_context: AttemptContext,
 ) -> None:
+    # The simulated site starts on a bad release, so all three checks fail until the rollback.
     failed_sessions = run_check(posthog, access, "failed_sessions")
     assert (failed_sessions.holds, (failed_sessions.value or 0) > 20) == (False, True)
     exceptions = run_check(posthog, access, "events", event="$exception", below=20)
@@ -78,6 +80,7 @@ def test_absent_event_is_zero_and_no_data_is_unknown(
 
 
 def test_event_name_is_passed_as_query_parameter(posthog: Provider, serve: Serve) -> None:
+    # The first column of the result row is the metric's value.
     server = serve(respond_with(200, {"results": [[3, 9, "2026-01-01T00:00:00Z"]]}))
     name = "it's') or 1=1 --"
     result = run_check(
@@ -212,6 +215,7 @@ def test_annotation_is_found_by_paging_if_search_is_ignored(
         posthog.observe(ConnectionConfig(server.url, SETTINGS, CREDENTIALS), call, attempt_context).seen
         is ObservedState.DESIRED
     )
+    # Offsets 0, 100 and 200.
     assert len(server.requests) == 3
 
 
@@ -232,6 +236,7 @@ def test_overlong_annotation_fails_validation(posthog: Provider, access: Connect
 def test_flag_is_found_across_pages_and_has_inverse(
     posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # One flag per page.
     simulators.update_settings("posthog", page=1)
     call = ActionCall("flags_off", {"flags": ["share-signing-v2"]}, part="share-signing-v2")
     before = posthog.observe(access, call)
@@ -240,6 +245,7 @@ def test_flag_is_found_across_pages_and_has_inverse(
     assert posthog.observe(access, call).seen is ObservedState.DESIRED
     assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED, "repeating the call is safe"
     assert posthog.inverse_of(call, before) == ActionCall("flags_on", {"flags": ["share-signing-v2"]})
+    # The flag is already off, so the call changes nothing and has no inverse.
     assert posthog.inverse_of(call, posthog.observe(access, call)) is None
 
 
@@ -256,6 +262,7 @@ def test_unknown_flag_is_rejected_before_any_mutation(
 def test_several_flags_are_never_switched_by_one_request(
     posthog: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
+    # Each request needs a `part` that names one flag; an empty list succeeds with nothing to do.
     call = ActionCall("flags_off", {"flags": ["new-share-links", "share-signing-v2"]})
     assert posthog.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
     assert posthog.apply(access, ActionCall("flags_off", {"flags": []}), attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -273,6 +280,7 @@ def test_flag_change_succeeds_only_if_response_matches(
     posthog: Provider, serve: Serve, attempt_context: AttemptContext, body: dict[str, Any], kind: OutcomeKind
 ) -> None:
     def flags(request: Request, connection: Any) -> None:
+        # A deleted flag (ID 1) has the same key as the live one (ID 7), which is the one to change.
         flag_list = {"results": [{"id": 1, "key": "a", "deleted": True}, {"id": 7, "key": "a", "active": True}]}
         respond_with(200, body if request.method == "PATCH" else flag_list)(request, connection)
 

@@ -35,10 +35,12 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def run_check(prometheus: Provider, access: ConnectionConfig, check: str, **parameters: Any) -> CheckResult:
+    """Run a check with a five-minute window and an upper limit of 5, unless `parameters` override them."""
     return prometheus.examine(access, ActionCall(check, {**DEFAULT_PARAMETERS, **parameters}))
 
 
 def run_query(prometheus: Provider, access: ConnectionConfig, query: str) -> CheckResult:
+    """Run a custom PromQL query with a limit so high that any finite value passes."""
     return run_check(prometheus, access, "value", query=query, below=1e9)
 
 
@@ -66,6 +68,7 @@ def test_error_rate_and_p95_recover_after_rollback(
 def test_error_rate_is_zero_without_failures(
     prometheus: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
+    # Set the site's error rate to 0% for the last 20 minutes.
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
     result = run_check(prometheus, access, "error_rate")
     assert (result.value, result.holds) == (0, True)
@@ -89,6 +92,7 @@ def test_wrong_metric_or_label_is_unknown_not_zero(
 def test_missing_data_gives_unknown_result(
     prometheus: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
+    # The site has reported nothing for ten minutes, so `holds` is None (unknown).
     simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=10)
     for check in ("error_rate", "latency_p95"):
         assert run_check(prometheus, access, check, below=1000).holds is None
@@ -99,6 +103,7 @@ def test_missing_data_gives_unknown_result(
 def test_custom_query_must_use_window_placeholder(prometheus: Provider, access: ConnectionConfig) -> None:
     query = 'sum(rate(http_requests_total{code=~"5.."}[$window])) / sum(rate(http_requests_total[$window])) * 100'
     result = run_query(prometheus, access, query)
+    # The simulated site starts with a 12% error rate.
     assert 11 < (result.value or 0) < 13
     assert result.as_of
     call = ActionCall("value", {**DEFAULT_PARAMETERS, "query": "sum(rate(http_requests_total[5m]))"})
@@ -129,6 +134,7 @@ def test_query_without_single_finite_value_reports_reason(
 
 
 def success_payload(result: Any, kind: str = "vector", **extra_fields: Any) -> dict[str, Any]:
+    """Return a successful Prometheus query response; a sample's value is [timestamp, "number"]."""
     return {"status": "success", "data": {"resultType": kind, "result": result}, **extra_fields}
 
 
@@ -170,6 +176,7 @@ def test_query_warnings_are_included_in_readings(
 ) -> None:
     simulators.update_settings("prometheus", warnings=["PromQL info: metric might not be a counter"])
     result = run_check(prometheus, access, "error_rate")
+    # The warning does not affect the result: the simulated 12% error rate still fails the check.
     assert result.holds is False
     assert any("might not be a counter" in text for _, text in result.readings)
 
@@ -224,6 +231,7 @@ def test_latency_query_matches_histogram_type(
 ) -> None:
     server = serve(respond_with(200, success_payload([{"metric": {}, "value": [1, "0.25"]}])))
     access = ConnectionConfig(server.url, {"duration_metric": metric, "selector": 'a="b"'}, {})
+    # 0.25 seconds is reported in milliseconds.
     assert run_check(prometheus, access, "latency_p95").value == 250
     queries = [parse_qs(urlsplit(request.target).query)["query"][0] for request in server.requests]
     assert queries == [count_query, f"histogram_quantile(0.95, sum by (le) (rate({duration_series}[300s])))"]

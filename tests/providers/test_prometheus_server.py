@@ -63,6 +63,7 @@ def access(prometheus_url: str, allow_loopback: None) -> ConnectionConfig:
 def test_checks_return_known_metric_values(access: ConnectionConfig) -> None:
     adapter = get_provider("prometheus")
     error_rate = adapter.examine(access, ActionCall("error_rate", {"window_minutes": 1, "below": 5}))
+    # The scraped service fails 8% of its requests.
     assert (error_rate.holds, round(error_rate.value or 0, 6)) == (False, 8)
     latency = adapter.examine(access, ActionCall("latency_p95", {"window_minutes": 1, "below": 400}))
     assert (latency.holds, round(latency.value or 0, 3)) == (True, 300), (

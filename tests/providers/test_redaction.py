@@ -42,6 +42,7 @@ def test_secret_is_redacted_in_every_encoding(text: str) -> None:
 )
 def test_base64_secret_is_redacted_at_any_offset(secret: str, prefix: str) -> None:
     encoded = base64.b64encode(f"{prefix}{secret}".encode()).decode()
+    # Skip the encoded prefix (4 characters per 3 bytes) and the characters that it shares with the secret.
     start = len(prefix.encode()) * 4 // 3 + 2
     assert encoded[start : start + 8] not in redact(encoded, [secret])
 

@@ -33,6 +33,7 @@ def create_encrypted_secrets(key: str, settings: Any) -> tuple[Connection, User]
 
 
 def list_key_findings() -> list[tuple[str, str]]:
+    """Return the doctor's findings about ENCRYPTION_KEYS as (level, text) pairs."""
     return [(finding.level, finding.text) for finding in doctor.run_checks() if "ENCRYPTION_KEYS" in finding.text]
 
 
@@ -66,6 +67,7 @@ def test_old_key_can_be_removed_after_reencryption(settings: Any, capsys: pytest
 def test_interrupted_reencryption_resumes(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     create_encrypted_secrets(OLD, settings)
     settings.ENCRYPTION_KEYS = [NEW, OLD]
+    # Crash at the first authenticator, after the connection has been re-encrypted.
     monkeypatch.setattr(key_rotation, "_reencrypt_authenticator", lambda _: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         key_rotation.reencrypt_all()
@@ -92,6 +94,7 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
 
 def test_credentials_of_another_connection_count_as_undecryptable(settings: Any) -> None:
     connection, _ = create_encrypted_secrets(OLD, settings)
+    # Ciphertexts are bound to their connection, so one copied from another cannot be used.
     Connection.objects.filter(pk=connection.pk).update(
         encrypted_credentials=credentials.encrypt({}, "connection:another")
     )

@@ -32,6 +32,7 @@ def entry_points(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     monkeypatch.setattr(
         registry, "entry_points", lambda group: [EntryPoint(slug, target, group) for slug, target in targets.items()]
     )
+    # Use fresh caches, so that the test's plugins do not leak into other tests.
     monkeypatch.setattr(registry, "load_plugins", cache(registry.load_plugins.__wrapped__))
     monkeypatch.setattr(registry, "get_provider", cache(registry.get_provider.__wrapped__))
     return targets
@@ -85,6 +86,8 @@ def test_provider_metadata_is_complete(provider: Provider) -> None:
     names = {action.name for action in provider.actions}
     for action in provider.actions:
         assert action.title
+        # `undo` describes how to undo the action, `parts_of` names the parameter that it is split by, and `lost`
+        # describes its data loss.
         assert action.undo
         assert 0 < action.usual_seconds < action.gives_up_seconds
         assert action.inverse in names | {""}

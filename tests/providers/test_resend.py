@@ -115,6 +115,7 @@ def test_retry_waits_while_first_request_is_in_progress(
     connect: Connect, simulators: Simulators, attempt_context: AttemptContext, second_attempt: AttemptContext
 ) -> None:
     apply(connect("resend"), build_send_call(), attempt_context)
+    # The simulator reports once that a request with this idempotency key is still in progress.
     simulators.update_settings("resend", busy=1)
     outcome = apply(connect("resend"), build_send_call(), second_attempt)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 2.0)
@@ -124,6 +125,7 @@ def test_retry_waits_while_first_request_is_in_progress(
 def test_exhausted_quota_is_not_retried(
     connect: Connect, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
+    # The call sends two emails, one more than the quota.
     simulators.update_settings("resend", daily_quota=1)
     outcome = apply(connect("resend"), build_send_call(), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
@@ -225,6 +227,7 @@ def test_invalid_sender_sends_nothing(
 
 def test_send_only_key_passes_preflight(connect: Connect) -> None:
     findings = [(finding.level, finding.code) for finding in RESEND.check(connect("resend"))]
+    # A send-only key cannot read the domain's status, hence the warning.
     assert findings == [("ok", "sign-in"), ("warning", "domain"), ("ok", "limits")]
 
 
@@ -248,6 +251,7 @@ def test_full_access_key_reports_domain_status(
 @pytest.mark.parametrize(("sender", "level"), [("a@resend.dev", "warning"), ("a@other.example", "error")])
 def test_preflight_flags_test_or_unknown_domain(sender: str, level: str, connect: Connect) -> None:
     access = connect("resend", settings={"sender": sender}, credentials={"api_key": FULL_KEY})
+    # The second finding is about the sender's domain.
     assert RESEND.check(access)[1].level == level
 
 
@@ -278,6 +282,7 @@ VECTOR_BODY = b'{"type":"email.delivered"}'
 
 def test_signature_matches_resend_test_vector() -> None:
     assert RESEND.hook is not None
+    # Signatures are valid for five minutes (300 seconds).
     assert RESEND.hook.accepts(VECTOR, VECTOR_BODY, SECRET, 1700000000 + 300)
     assert not RESEND.hook.accepts(VECTOR, VECTOR_BODY, SECRET, 1700000000 + 301)
     assert not RESEND.hook.accepts(VECTOR, VECTOR_BODY + b" ", SECRET, 1700000000)

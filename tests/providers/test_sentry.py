@@ -46,6 +46,7 @@ def connect_organisation(connect: Connect, simulators: Simulators, slug: str) ->
 
 
 def run_check(sentry: Provider, access: ConnectionConfig, check: str, **parameters: Any) -> CheckResult:
+    """Run a check with a five-minute window and an upper limit of 5, unless `parameters` override them."""
     return sentry.examine(access, ActionCall(check, {**DEFAULT_PARAMETERS, **parameters}))
 
 
@@ -70,6 +71,7 @@ def test_error_rate_falls_after_rollback(
     )
     simulators.advance(8 * 60)
     healthy = run_check(sentry, access, "error_rate")
+    # The check passes with a rate below 1%; `or 9` makes a missing value fail.
     assert (healthy.holds, (healthy.value or 9) < 1) == (True, True)
     assert run_check(sentry, access, "latency_p95", below=300).holds is True
     assert run_check(sentry, access, "error_events", below=20).holds is True
@@ -78,6 +80,7 @@ def test_error_rate_falls_after_rollback(
 def test_injected_spike_shows_in_five_minute_window(sentry: Provider, connect: Connect, simulators: Simulators) -> None:
     pulse = connect_organisation(connect, simulators, "pulse")
     assert run_check(sentry, pulse, "error_rate").holds is True
+    # Raise the error rate to 6% for the last eight minutes.
     simulators.run_action("site", "rise", organisation="pulse", percent=6, since_minutes=8)
     spike = run_check(sentry, pulse, "error_rate")
     assert (spike.holds, round(spike.value or 0)) == (False, 6)
@@ -90,6 +93,7 @@ def test_hourly_metric_rejects_five_minute_window(sentry: Provider, access: Conn
     call = ActionCall("crash_free_sessions", {"window_minutes": 5, "above": 99})
     (problem,) = sentry.check_problems(call)
     assert "at least 60 minutes" in problem
+    # None means that the check could not be evaluated.
     assert sentry.examine(access, call).holds is None
 
 
@@ -97,6 +101,7 @@ def test_session_window_is_widened_to_whole_hours(sentry: Provider, connect: Con
     check_result = run_check(
         sentry, connect_organisation(connect, simulators, "derrimut"), "crash_free_sessions", window_minutes=90
     )
+    # A 90-minute window is widened to three hourly buckets.
     assert check_result.window_seconds == 3 * 3600
     assert check_result.samples
     assert 90 < (check_result.value or 0) <= 100
@@ -130,6 +135,7 @@ def test_low_count_is_inconclusive_while_sentry_drops_events(
 ) -> None:
     simulators.update_settings("sentry", dropped_percent=95)
     check_result = run_check(sentry, access, "error_events", below=40)
+    # The count is below the limit, but the result is unknown (None).
     assert (0 < (check_result.value or 0) < 40, check_result.holds) == (True, None)
     assert "recently dropped" in check_result.message
     simulators.update_settings("sentry", dropped_percent=50)
@@ -147,6 +153,7 @@ class FakeSentry:
         self.queries: list[dict[str, list[str]]] = []
 
     def __call__(self, request: Request, connection: Any) -> None:
+        """Respond by path: dropped-event statistics, the daily event count, the project list, or the time series."""
         if "stats_v2" in request.target:
             respond_with(self.stats_status, {"groups": []} if self.stats_status == 200 else {"detail": "no"})(
                 request, connection
@@ -186,6 +193,7 @@ def test_incomplete_buckets_are_ignored(sentry: Provider, serve: Serve) -> None:
     # The window covers the last five complete buckets, with one error each.
     assert (check_result.value, check_result.window_seconds) == (5, 300)
     assert check_result.as_of
+    # The data ends two minutes ago, before the incomplete buckets.
     assert 120 <= time.time() - check_result.as_of.timestamp() < 240
     (query,) = fake_sentry.queries
     assert query["interval"] == ["60"]
@@ -216,6 +224,7 @@ def test_incomplete_window_counts_as_no_data(sentry: Provider, serve: Serve, val
 def test_zero_errors_pass_only_if_application_reports_events(
     sentry: Provider, serve: Serve, daily_count: int | None, holds: bool | None
 ) -> None:
+    """Zero errors is inconclusive (None) if the project has had no events all day, or the count is unknown."""
     access = FakeSentry([build_bucket(minute, 0) for minute in range(10)], daily_count=daily_count).access(serve)
     assert run_check(sentry, access, "error_events").holds is holds
     assert run_check(sentry, access, "error_events", below=None, above=5).holds is False
@@ -225,6 +234,7 @@ def test_check_passes_when_dropped_event_count_is_unknown(sentry: Provider, serv
     fake_sentry = FakeSentry([build_bucket(minute, 0) for minute in range(10)], stats_status=404)
     check_result = run_check(sentry, fake_sentry.access(serve), "error_events")
     assert check_result.holds is True
+    # One (status, text) reading says that the dropped-event count is unknown.
     assert ("unknown", True) in [
         (mark, "whether Sentry dropped errors" in text) for mark, text in check_result.readings
     ]
@@ -278,6 +288,7 @@ def test_creating_release_is_idempotent(
 ) -> None:
     call = ActionCall("release", {"version": "portal@9.9.9", "commit": "4be02aa"})
     outcomes = [sentry.apply(access, call, attempt_context) for _ in range(2)]
+    # Sentry returns 208 (Already Reported) for an existing release.
     assert [(outcome.kind, outcome.status) for outcome in outcomes] == [
         (OutcomeKind.SUCCEEDED, 201),
         (OutcomeKind.SUCCEEDED, 208),
@@ -290,6 +301,7 @@ def test_deploy_lookup_follows_pagination(
 ) -> None:
     call = ActionCall("deploy", {"version": "portal@2.30.4"})
     assert sentry.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    # With one deploy per page, four other steps' deploys push this one off the first page.
     simulators.update_settings("sentry", page=1)
     for number in range(4):
         other_attempt = AttemptContext(f"i{number}", f"a{number}", f"other-{number}", "Another")

@@ -122,6 +122,7 @@ def test_missing_history_scope_makes_post_unreadable(
 def test_matching_message_without_metadata_is_unreadable(
     slack: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
+    """Without metadata, the same text may or may not be this step's post, so it must not be posted again."""
     message_with_same_text = {"ts": "1.2", "text": "Rolled back &lt;!channel&gt; &amp; done"}
     server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [message_with_same_text]})
     assert slack.observe(build_access(server), POST, attempt_context).seen is ObservedState.UNREADABLE
@@ -194,6 +195,7 @@ def test_reply_is_found_only_in_its_thread(
 def test_reply_lookup_follows_pagination(
     slack: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators, log: list[str]
 ) -> None:
+    # 210 earlier replies push the step's reply onto the second page.
     noise = {"organisation": "motion-mavericks", "channel": "general", "thread": GREETING_TS}
     for number in range(210):
         simulators.run_action("slack", "say", text=f"Noise {number}", **noise)
@@ -251,6 +253,7 @@ def test_update_is_recognised_despite_slack_url_formatting(
     server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [stored]})
     call = replace(UPDATE, parameters={**UPDATE.parameters, "channel": "C0123456"})
     assert slack.observe(build_access(server), call).seen is ObservedState.DESIRED
+    # For a post, matching text without the marker is inconclusive.
     post_with_same_text = ActionCall("post", {"text": "See https://status.example & wait"})
     assert slack.observe(build_access(server), post_with_same_text, attempt_context).seen is ObservedState.UNREADABLE
 

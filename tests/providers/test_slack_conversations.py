@@ -72,6 +72,7 @@ def test_message_is_found_and_updated_without_duplicates(
 ) -> None:
     message = Message("Who approves?", title="Waiting", buttons=(Button("Yes", "approve", "1", tone="primary"),))
     assert slack.find_message(access, message, attempt_context).seen is ObservedState.OTHER
+    # The message is posted, but the response is lost.
     simulators.inject_fault("reset_after", slug="slack")
     assert slack.post_message(access, message, attempt_context).kind is OutcomeKind.AMBIGUOUS
     observation = slack.find_message(access, message, attempt_context)

@@ -106,6 +106,7 @@ def test_button_click_is_acknowledged_and_dispatched_once(
     connection: Connection, received_webhooks: list[dict[str, Any]]
 ) -> None:
     body = encode_form(BUTTON_PAYLOAD)
+    # The same click is delivered twice, with different timestamps.
     responses = [post_webhook(connection, body), post_webhook(connection, body, age=5)]
     assert [(response.status_code, response.content) for response in responses] == [(200, b"")] * 2
     assert bytes(Receipt.objects.get().body) == body
@@ -117,6 +118,7 @@ def test_button_click_is_acknowledged_and_dispatched_once(
     )
     assert webhook["payload"]["actions"][0]["value"] == "v"
     assert webhook["payload"]["response_url"] == BUTTON_PAYLOAD["response_url"]
+    # Slack's legacy verification token is a secret, so it must be neither dispatched nor logged.
     assert "token" not in webhook["payload"]
     event = Event.objects.get(kind="hook.received")
     assert "old-verification-token" not in json.dumps([event.text, event.details])
@@ -147,6 +149,7 @@ def test_url_verification_returns_challenge(connection: Connection) -> None:
 
 
 def test_retried_event_is_deduplicated(connection: Connection, received_webhooks: list[dict[str, Any]]) -> None:
+    # The bodies differ, but their event ID is the same.
     bodies = [json.dumps(EVENT).encode(), json.dumps({**EVENT, "event_time": 1}).encode()]
     retry_headers = {"X-Slack-Retry-Num": "1", "X-Slack-Retry-Reason": "http_timeout"}
     assert [post_webhook(connection, body, JSON, **retry_headers).status_code for body in bodies] == [200, 200]
@@ -205,6 +208,7 @@ def test_reserialized_body_fails_signature_check(connection: Connection) -> None
 
 
 def test_unsigned_content_type_is_ignored(connection: Connection, received_webhooks: list[dict[str, Any]]) -> None:
+    """The format is detected from the signed body, so the header changes nothing; the second click is a duplicate."""
     assert post_webhook(connection, encode_form(BUTTON_PAYLOAD), JSON).status_code == 200
     assert post_webhook(connection, encode_form(BUTTON_PAYLOAD), FORM).status_code == 200
     assert post_webhook(connection, json.dumps(EVENT).encode(), FORM).status_code == 200
@@ -256,6 +260,7 @@ def test_click_without_trigger_id_is_keyed_by_message_user_and_time(
         post_webhook(connection, encode_form(click)).status_code
         for click in (bare_click, {**bare_click, "state": {}}, other_user_click)
     ] == [200] * 3
+    # The second click duplicates the first. The key is type, message, user and action time.
     assert [webhook["delivery"] for webhook in received_webhooks] == [
         "block_actions:1712.000100:U1:1712.5",
         "block_actions:1712.000100:U2:1712.5",

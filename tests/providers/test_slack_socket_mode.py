@@ -65,6 +65,7 @@ def deliver(simulators: Simulators, envelope: dict[str, Any]) -> str:
 
 
 def is_acknowledged(simulators: Simulators, envelope: str) -> bool:
+    """Return whether the simulator has received ("heard") an acknowledgement for this envelope ID."""
     return {"envelope_id": envelope} in get_socket_state(simulators)["heard"]
 
 
@@ -96,6 +97,7 @@ def test_envelope_is_handled_before_it_is_acknowledged(access: ConnectionConfig,
     payloads: list[Any] = []
 
     def handle_payload(body: bytes) -> None:
+        # "heard" lists the acknowledgements that the simulator has received.
         assert get_socket_state(simulators)["heard"] == [], "the envelope was acknowledged before it was handled"
         payloads.append(json.loads(body))
 
@@ -116,6 +118,7 @@ def test_slash_command_has_type_and_large_payload_arrives_intact(
             envelope = deliver(simulators, command)
             wait_until(lambda envelope=envelope: is_acknowledged(simulators, envelope))
     assert [payload["type"] for payload in payloads] == ["slash_command"] * 2
+    # The texts are "portal" and the 40,000-character one.
     assert [len(payload["text"]) for payload in payloads] == [6, 40_000]
 
 
@@ -152,6 +155,7 @@ def test_socket_url_must_pass_ssrf_guard(
     ]
     for config in configs:
         port = config.base_url.rpartition(":")[2]
+        # Allow only the stub API server, so that it is the WebSocket URL that gets rejected.
         monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{port}")
         with pytest.raises(ProviderError, match=r"not allowed|invalid WebSocket URL"):
             Slack().listen(config, lambda body: None, lambda: True)

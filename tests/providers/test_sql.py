@@ -138,6 +138,7 @@ def test_error_in_last_statement_rolls_back_all(
 def test_failed_verification_query_rolls_back(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, orders_db: Any
 ) -> None:
+    # The script fixes only one of the two lost orders, so the verification query still counts one.
     outcome = sql.apply(
         access, build_verified_script_call("UPDATE orders SET state = 'open' WHERE id = 4"), attempt_context
     )
@@ -171,10 +172,12 @@ def test_lost_commit_response_is_ambiguous_until_observed(
     orders_db: Any,
 ) -> None:
     call = build_verified_script_call(FIX_SQL)
+    # The proxy drops the connection at COMMIT, after or before forwarding it.
     relay.cut_at, relay.deliver = COMMIT, delivered
     outcome = sql.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
     assert "Check the provider's state" in outcome.message
+    # Restore the connection.
     relay.cut_at = b""
     relay.swallowing.clear()
     assert sql.observe(access, call, attempt_context).seen is (
@@ -186,6 +189,7 @@ def test_lost_commit_response_is_ambiguous_until_observed(
 def test_disconnect_before_commit_changes_nothing(
     sql: Provider, access: ConnectionConfig, attempt_context: AttemptContext, relay: Relay, orders_db: Any
 ) -> None:
+    # The proxy drops the connection when it sees this statement.
     relay.cut_at = b"UPDATE orders"
     outcome = sql.apply(access, build_script_call(FIX_SQL), attempt_context)
     assert outcome.kind is OutcomeKind.RETRY_LATER
@@ -242,6 +246,7 @@ def test_stalled_connection_is_abandoned_at_deadline(
     relay: Relay,
     orders_db: Any,
 ) -> None:
+    # The proxy stops responding at this statement. A forwarded COMMIT still takes effect.
     relay.cut_at, relay.hold = stall_at, True
     outcome = sql.apply(access, build_script_call(FIX_SQL), replace(attempt_context, deadline_seconds=0.4))
     assert (outcome.kind, "timed out" in outcome.message) == (kind, True), outcome.message
@@ -257,6 +262,7 @@ def test_attempts_of_same_step_never_run_concurrently(
 ) -> None:
     call = build_verified_script_call(FIX_SQL)
     with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
+        # Lock a row, so that the first attempt blocks while the second one starts.
         other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
         blocked_thread = threading.Thread(
             target=sql.apply, args=(access, with_long_lock_timeout(call), attempt_context)
@@ -382,6 +388,7 @@ def test_script_requires_its_safety_copy(
     orders_db: Any,
 ) -> None:
     call = build_script_call("DELETE FROM orders", copy="RB-7")
+    # airlock() returns the preview that approvers see before a destructive action.
     preview = sql.airlock(access, call)
     assert preview is not None
     assert "does not run without that copy" in preview.safety_copy
@@ -391,6 +398,7 @@ def test_script_requires_its_safety_copy(
     assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
     updated_preview = sql.airlock(access, call)
     assert updated_preview is not None
+    # The trailing "2" is the first digit of the year.
     assert updated_preview.safety_copy.startswith(
         "“RB-7”, containing orders. Safety copy by the Rollback Portal, made 2"
     )
@@ -420,6 +428,7 @@ def test_script_rejects_stale_copy(
     orders_db: Any,
 ) -> None:
     assert sql.apply(access, COPY_CALL, attempt_context).kind is OutcomeKind.SUCCEEDED
+    # The copy's age is read from its schema comment: here an old date, or none at all.
     orders_db.execute(f"COMMENT ON SCHEMA \"rollback_copy_rb-7\" IS '{schema_comment}'")
     call = build_script_call("DELETE FROM orders", copy="RB-7")
     preview = sql.airlock(access, call)
@@ -432,6 +441,7 @@ def test_script_rejects_stale_copy(
 
 
 def test_preview_counts_statements_by_type(sql: Provider, access: ConnectionConfig) -> None:
+    # airlock() returns the preview for approvers; it is None for a call that destroys nothing.
     preview = sql.airlock(access, build_script_call(f"{FIX_SQL}; {FIX_SQL}; DROP TABLE orders", expected_rows=4))
     assert preview is not None
     assert "2 × UPDATE, 1 × DROP" in preview.loses
@@ -526,6 +536,7 @@ def test_table_name_must_be_plain_identifier(table: str, sql: Provider, access: 
 
 @pytest.mark.parametrize("query", ["DELETE FROM orders", "SELECT 1; SELECT 2", ""])
 def test_query_must_be_single_read_only_statement(query: str, sql: Provider, access: ConnectionConfig) -> None:
+    # `look` is the verification query; `holds` is None when a check cannot be evaluated.
     assert sql.problems(build_verified_script_call(FIX_SQL, look=query))
     assert sql.examine(access, ActionCall("query", {"query": query})).holds is None
 
@@ -547,6 +558,7 @@ def test_query_must_be_single_read_only_statement(query: str, sql: Provider, acc
 def test_query_check_compares_value_and_cannot_write(
     query: str, equals: str | None, holds: bool | None, sql: Provider, access: ConnectionConfig, orders_db: Any
 ) -> None:
+    """`holds` is None (unknown) for a query that returns several rows or tries to write."""
     parameters = {"query": query} if equals is None else {"query": query, "equals": equals}
     assert sql.examine(access, ActionCall("query", parameters)).holds is holds
     assert orders_db.execute("SELECT count(*) FROM orders").fetchone() == (5,)
@@ -749,6 +761,7 @@ def echo_password(listener: socket.socket) -> None:
     """Request a cleartext password and echo it in the error response, as a misbehaving server might."""
     client, _ = listener.accept()
     client.recv(65536)
+    # Postgres's AuthenticationCleartextPassword message; the reply has a five-byte header.
     client.sendall(b"R\x00\x00\x00\x08\x00\x00\x00\x03")
     received_password = client.recv(65536)[5:].rstrip(b"\x00")
     text = b"SFATAL\x00C28P01\x00MI got " + received_password + b"\x00\x00"
@@ -796,6 +809,7 @@ def test_session_settings_do_not_leak_past_transaction(orders_db: psycopg.Connec
 
 
 def test_call_deadline_derives_from_script_timeouts(sql: Provider, access: ConnectionConfig) -> None:
+    # 0 asks for no extra time; otherwise each statement gets its statement and lock timeouts.
     assert sql.call_seconds(access, build_script_call(FIX_SQL)) == 0
     assert sql.call_seconds(
         access, build_script_call(f"{FIX_SQL}; {FIX_SQL}", statement_seconds=600, lock_seconds=10)

@@ -101,6 +101,7 @@ def test_read_only_query_is_executed(query: str, value: str, sql: Provider, acce
 
 
 def test_volatile_functions_are_rejected_at_run_time(sql: Provider, access: ConnectionConfig) -> None:
+    # sly() is a volatile function of the test database. `holds` is None when a check cannot be evaluated.
     for check in ({"query": "SELECT sly()"}, {"query": "SELECT pg_backup_start('x')"}):
         check_result = sql.examine(access, ActionCall("query", check))
         assert check_result.holds is None
@@ -136,6 +137,7 @@ def test_migration_counts_as_reverted_when_absent_from_history(
             sql.examine(access, ActionCall("migration_taken_back", {"migration": migration}))
             for migration in (applied, reverted or "x")
         ]
+        # The applied migration is not reverted; the absent one is. None (unknown) if the history cannot tell.
         assert [result.holds for result in results] == [False, True if reverted else None], results
         assert sql.examine(access, ActionCall("migration_applied", {"migration": applied})).holds
         if not reverted:  # Alembic stores only the head
@@ -143,10 +145,12 @@ def test_migration_counts_as_reverted_when_absent_from_history(
             assert sql.examine(access, ActionCall("migration_taken_back", parameters)).holds
     finally:
         server.execute(f"DROP TABLE {name}")
+    # Without any history table, the result is unknown.
     assert sql.examine(access, ActionCall("migration_taken_back", {"migration": applied})).holds is None
 
 
 def test_function_names_are_parsed_like_postgres() -> None:
+    # Unquoted names are lowercased and lose their schema; strings and comments are skipped.
     assert list_called_functions('SELECT A.B (1), "C""d"(2), \'no(3)\', $$no(4)$$ -- no(5)') == ["b", 'C"d']
 
 
@@ -169,12 +173,14 @@ def test_manual_query_must_be_published_and_is_audited(connection_and_engineer: 
     connection, oli = connection_and_engineer
     draft = playbooks.create_draft(connection.organisation, by=SYSTEM, content=PLAYBOOK)
     for query in (COUNT_QUERY, "SELECT string_agg(note, ',') FROM orders"):
+        # A query in a draft does not count as published.
         with pytest.raises(ApplicationError, match="not in a published playbook"):
             run_check(connection, by=oli, check="query", parameters={"query": query})
     playbooks.publish(draft, by=SYSTEM, comment="For the test")
     assert run_check(connection, by=oli, check="query", parameters={"query": COUNT_QUERY}).holds
     assert run_check(connection, by=oli, check="counts", parameters={"tables": ["orders"]}).counts == {"orders": 5}
     events = Event.objects.filter(kind="connection.asked").order_by("seq")
+    # Only the two checks that ran are audited, each naming what it queried.
     assert [COUNT_QUERY in events[0].text, "orders" in events[1].text, events.count()] == [True, True, 2]
     assert all(event.text.startswith("Oli ran a check") for event in events)
 

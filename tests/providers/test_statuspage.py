@@ -84,6 +84,7 @@ def test_update_preserves_third_party_metadata(
         "jira": {"issue_id": "OPS-7"},  # seeded
         "rollback_portal": {"rp-marker-1": "update", "rp-marker-2": "update"},
     }
+    # Newest first: the two updates, then the seeded one.
     assert [update["status"] for update in incident["incident_updates"]] == [
         "identified",
         "identified",
@@ -105,6 +106,7 @@ def test_update_without_status_keeps_current_status(
 def test_resolve_always_resets_components(
     resets: bool, access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
 ) -> None:
+    # Whether Statuspage itself resets the components when an incident is resolved.
     simulators.update_settings("statuspage", resolve_resets=resets)
     overrides = {"components": {"App": "major_outage", "API": "degraded_performance"}}
     STATUSPAGE.apply(access, replace(UPDATE, parameters={**UPDATE.parameters, **overrides}), attempt_context)
@@ -155,6 +157,7 @@ def test_inverse_restores_component_status(
     assert inverse == ActionCall("component_status", {"component": "Share links", "status": "operational"})
     STATUSPAGE.apply(access, inverse, attempt_context)
     assert get_component_statuses(simulators)["Share links"] == "operational"
+    # No inverse if the status already matched or is unknown.
     assert STATUSPAGE.inverse_of(COMPONENT, replace(baseline, identity={"status": "partial_outage"})) is None
     assert STATUSPAGE.inverse_of(COMPONENT, replace(baseline, identity={"status": ""})) is None
 

@@ -40,6 +40,7 @@ def test_unset_mode_accepts_test_balance(connect: Connect, simulators: Simulator
 def test_missing_key_permission_is_named(connect: Connect, simulators: Simulators) -> None:
     simulators.update_settings("stripe", balance_right=False)
     result = registry.get_provider("stripe").examine(connect("stripe"), BALANCE)
+    # None means that the check could not be evaluated.
     assert result.holds is None
     assert "Balance: Read" in result.message
 

@@ -72,8 +72,10 @@ def test_restore_completes_when_project_is_back_up(
     simulators.advance(700)  # a simulated restore takes 600 seconds
     verification = supabase.verify(access, call, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
+    # Each reading is (status, text); all three conditions are met.
     assert [mark for mark, _ in verification.readings] == ["done"] * 3
     after = get_project_state(simulators)
+    # "holds" describes the data in the database: that of the bad release, v2.31.0, is gone.
     assert "v2.31.0" not in after["holds"]
     assert after["restores"] == 1
 
@@ -104,6 +106,7 @@ def test_accepted_restore_is_pending_until_it_has_run(
 def test_postgres_start_before_run_does_not_prove_restore(
     supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
+    # Only a Postgres restart after the run started, allowing for clock skew, proves this restore.
     started_at = datetime.now(UTC)
     assert (
         limits.get_earliest_restart_time(access, build_pitr_call(), replace(attempt_context, run_started_at=started_at))
@@ -152,6 +155,7 @@ def test_restore_is_pending_while_database_is_unhealthy(
 def test_restore_during_another_restore_needs_operator(
     supabase: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Someone else has already started a restore; it must remain the only one.
     simulators.run_action("supabase", "restored", organisation="motion-mavericks", seconds_ago=600)
     outcome = supabase.apply(access, build_pitr_call(), attempt_context)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
@@ -179,6 +183,7 @@ def test_restore_starts_only_on_active_project(
 ) -> None:
     simulators.update_settings("supabase", status=status)
     assert supabase.apply(access, RESTORE_BACKUP, attempt_context).kind is kind
+    # airlock() returns the preview for approvers; `refusals` lists what would block the restore.
     preview = supabase.airlock(access, RESTORE_BACKUP)
     assert preview is not None
     assert bool(preview.refusals) is (kind is not OutcomeKind.SUCCEEDED)
@@ -198,6 +203,7 @@ def test_restore_requires_available_safety_copy(
 
 
 def test_restore_must_declare_one_valid_safety_copy(supabase: Provider) -> None:
+    # No safety copy, two of them, a manual copy that is not confirmed, and a name that is too long.
     for copy in (
         {},
         {**RESTORE_POINT_COPY, **MANUAL_COPY},
@@ -205,6 +211,7 @@ def test_restore_must_declare_one_valid_safety_copy(supabase: Provider) -> None:
         {"restore_point": "much-too-long-a-name-for-it"},
     ):
         assert supabase.problems(ActionCall("restore_backup", {"backup": 4006, **copy}))
+    # A restore point cannot be both the target and the safety copy.
     assert supabase.problems(ActionCall("restore_to_point", {"name": "before-release", **RESTORE_POINT_COPY}))
     assert not supabase.problems(ActionCall("restore_backup", {"backup": 4006, **MANUAL_COPY}))
 
@@ -221,6 +228,7 @@ def test_restore_points_are_scoped_to_their_run(
     assert "not found" in supabase.apply(access, restore, second_run).message
     assert supabase.apply(access, CREATE_POINT, second_run).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
+    # Each run appends the start of its ID to the name.
     assert {"before-inc-1-3fa9c1", "before-inc-1-77b0aa"} <= set(get_project_state(simulators)["restore_points"])
     assert supabase.apply(access, restore, second_run).kind is OutcomeKind.SUCCEEDED
 
@@ -230,6 +238,7 @@ def test_steps_of_one_run_cannot_share_a_restore_point(
 ) -> None:
     assert supabase.apply(access, CREATE_POINT, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(10)
+    # A second step has no baseline yet, so the existing restore point does not count as its own.
     observation = supabase.observe(access, CREATE_POINT, replace(attempt_context, baseline_readings=None))
     assert observation.seen is ObservedState.OTHER
     outcome = supabase.apply(access, CREATE_POINT, replace(attempt_context, baseline_readings=observation.readings))
@@ -280,6 +289,7 @@ def test_restore_to_point_recovers_its_data(
 ) -> None:
     supabase.apply(access, build_pitr_call(), attempt_context)
     simulators.advance(700)
+    # "holds" describes the data in the database; the restore point still has that of v2.31.0.
     assert "v2.31.0" not in get_project_state(simulators)["holds"]
     restore_call = ActionCall("restore_to_point", {"name": "before-release", **MANUAL_COPY})
     assert supabase.apply(access, restore_call, attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -290,6 +300,7 @@ def test_restore_to_point_recovers_its_data(
 
 def test_preview_shows_window_data_loss_and_safety_copy(supabase: Provider, access: ConnectionConfig) -> None:
     target_time = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=2)
+    # airlock() returns the preview that approvers see before a destructive action.
     preview = supabase.airlock(
         access, ActionCall("restore_to_time", {"time": target_time.isoformat(), **RESTORE_POINT_COPY})
     )
@@ -329,6 +340,7 @@ def test_without_pitr_add_on_only_daily_backups_can_be_restored(
 ) -> None:
     simulators.update_settings("supabase", pitr=False)
     assert "restore_backup" in supabase.apply(access, build_pitr_call(), attempt_context).message
+    # airlock() returns the preview for approvers; `refusals` lists what would block the restore.
     preview = supabase.airlock(access, build_pitr_call())
     assert preview is not None
     assert "add-on" in preview.refusals[0]
@@ -358,6 +370,7 @@ def test_free_plan_fails_preflight(supabase: Provider, access: ConnectionConfig,
 def test_project_api_key_is_rejected_as_access_token(token: str, supabase: Provider, connect: Connect) -> None:
     (finding,) = supabase.check(connect("supabase", credentials={"access_token": token}))
     assert finding.level == "error"
+    # The message names the prefix of a personal access token, which is what is needed.
     assert "sbp_" in finding.message
 
 
@@ -374,6 +387,7 @@ def test_health_check_reports_each_service(
         "storage: UNHEALTHY (connection refused)"
     ]
     assert supabase.examine(access, ActionCall("health", {"services": ["rest"]})).holds is True
+    # An unknown service name fails validation.
     assert supabase.check_problems(ActionCall("health", {"services": ["mail"]}))
 
 

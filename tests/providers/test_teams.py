@@ -58,6 +58,7 @@ text_strategy = st.text(max_size=300)
 def test_any_message_yields_valid_card_without_injected_mentions(message: Message) -> None:
     card = cards.build_card(message)
     validate_card(card)
+    # Only TextBlock elements can render mentions, so at most one may exist, listing exactly the real mentions.
     mention_lines = [element["text"] for element in card["body"] if element["type"] == "TextBlock"]
     assert mention_lines == (
         [", ".join(entity["text"] for entity in card["msteams"]["entities"])] if mention_lines else []
@@ -85,6 +86,7 @@ def test_user_text_stays_literal_and_links_match_their_text(
 
 
 def test_mentions_use_sign_in_email() -> None:
+    # "U123" is a Slack ID without an email address, so it is dropped.
     card = cards.build_card(Message("Vote", mentions=("Mia *C* <mia@motion.example>", "U123", "josh@motion.example")))
     assert get_card_lines(card)[0] == "<at>Mia C</at>, <at>josh</at>"
     assert [entity["mentioned"]["id"] for entity in card["msteams"]["entities"]] == [
@@ -155,6 +157,7 @@ def test_app_can_reply_in_thread_and_update_messages(
 
 def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, attempt_context: AttemptContext) -> None:
     access = connect("teams", settings={"channel": "incidents"})
+    # settle() returns (level, text) notes at plan time. A workflow can post only to its own channel.
     assert TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#incidents"})).notes == ()
     ((_, channel_warning),) = TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#releases"})).notes
     assert "goes to incidents instead of #releases" in channel_warning
@@ -167,6 +170,7 @@ def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, attemp
 def test_channel_is_discovered_from_webhook_url_alone(connect: Connect) -> None:
     url = connect("teams").credentials["webhook_url"]
     assert get_token_field_name(TEAMS) == "webhook_url"
+    # places() lists the resources that the credentials can reach.
     (resource,) = TEAMS.places(replace(connect("teams"), settings={}, credentials={"webhook_url": url}))
     assert (resource.name, resource.settings) == ("channel", {})
     with pytest.raises(ProviderError, match="Copy the URL again"):
@@ -177,4 +181,5 @@ def test_preflight_distinguishes_wrong_secret_from_wrong_team(connect: Connect) 
     bad_secret = connect("teams", credentials={"app_secret": "not-the-secret"})
     assert "rejected the app's credentials" in TEAMS.check(bad_secret)[0].message
     other_team = connect("teams", settings={"channel": "19:other@thread.tacv2"}, credentials=APP_CREDENTIALS)
+    # The credentials are accepted, but the channel belongs to another team.
     assert [finding.level for finding in TEAMS.check(other_team)] == ["ok", "error"]

@@ -39,6 +39,7 @@ def test_signature_covers_timestamp_and_body(slug: str) -> None:
 
 
 def build_signature_headers(slug: str, timestamp: str) -> dict[str, str]:
+    """Return valid signature headers for EVENT_BODY: Svix's format for Clerk, `t=…,v1=…` for the others."""
     if slug == "clerk":
         mac = hmac.digest(base64.b64decode(SVIX_KEY), f"evt_1.{timestamp}.".encode() + EVENT_BODY, hashlib.sha256)
         return {
@@ -66,6 +67,7 @@ def test_signed_webhook_is_deduplicated(db: None, slug: str, credentials: dict[s
         path = f"/hooks/{slug}/{connection.pk}"
         return Client().post(path, body, content_type="application/json", headers=headers).status_code
 
+    # A modified body is rejected. The original is accepted twice but stored once.
     assert deliver(EVENT_BODY + b" ") == 401
     assert (deliver(EVENT_BODY), deliver(EVENT_BODY)) == (200, 200)
     assert Delivery.objects.get().delivery_id == "evt_1"

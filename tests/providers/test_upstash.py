@@ -92,6 +92,7 @@ def test_stop_between_chunks_reports_progress_and_resumes(
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    # Allow the first chunk of 500 keys and deny the second.
     permits = iter([True, False])
     outcome = upstash.apply(access, DELETE_SHARE_KEYS, replace(attempt_context, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.RETRY_LATER
@@ -129,6 +130,7 @@ def test_glob_characters_in_prefix_are_escaped(
     for prefix in ("a[1]:", "b*c:", "d\\e:"):
         outcome = upstash.apply(access, ActionCall("delete_prefix", {"prefix": prefix}), attempt_context)
         assert outcome.evidence.get("deleted") == 2, prefix
+    # The simulator names the keys that it fills in "<prefix>again…".
     remaining = [key.split("again")[0] for key in list_keys(simulators)]
     assert {"a1:", "bxc:"} <= set(remaining)
     assert not {"a[1]:", "b*c:", "d\\e:"} & set(remaining)
@@ -167,6 +169,7 @@ class FakeRedis:
         respond_with(status, body)(request, connection)
 
     def execute(self, command: list[str]) -> Any:
+        """Return all matching keys for SCAN; treat any other command as a delete and return its key count."""
         if command[0] == "SCAN":
             prefix = "" if self.ignores_match else command[3].rstrip("*")
             return ["0", [key for key in self.keys if key.startswith(prefix)]]
@@ -251,6 +254,7 @@ def test_timed_out_count_is_only_a_lower_bound(
 
     monkeypatch.setattr(key_counts, "scan_keys", scan_then_time_out)
     parameters = {"prefix": "share:"}
+    # At least two keys were seen. A limit that the true count could still meet or break gives None (unknown).
     assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_least": 2})).holds is True
     assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_least": 3})).holds is None
     assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_most": 1})).holds is False
@@ -302,6 +306,7 @@ def test_flush_requires_backup_from_same_run(
     simulators.advance(30)
     assert upstash.observe(managed_access, BACKUP, first_run).seen is ObservedState.DESIRED
     assert upstash.observe(managed_access, BACKUP, second_run).seen is ObservedState.OTHER
+    # Another step of the same run does not count the backup as its own either.
     assert upstash.observe(managed_access, BACKUP, replace(first_run, marker="rp-marker-2")).seen is ObservedState.OTHER
     assert upstash.apply(managed_access, ActionCall("flush", {}), second_run).kind is OutcomeKind.REJECTED
     assert upstash.apply(managed_access, ActionCall("flush", {}), first_run).kind is OutcomeKind.SUCCEEDED
@@ -311,6 +316,7 @@ def test_flush_requires_completed_backup_when_backups_are_available(
     upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     flush = ActionCall("flush", {})
+    # airlock() returns the preview that approvers see before a destructive action.
     preview = upstash.airlock(managed_access, flush)
     assert preview is not None
     assert "no backups yet" in preview.safety_copy
@@ -328,6 +334,7 @@ def test_flush_requires_completed_backup_when_backups_are_available(
 
 
 def test_preview_reports_no_copy_without_management_account(upstash: Provider, access: ConnectionConfig) -> None:
+    # airlock() returns the preview that approvers see before a destructive action.
     preview = upstash.airlock(access, ActionCall("flush", {}))
     assert preview is not None
     assert preview.safety_copy.startswith("None: ")
@@ -355,6 +362,7 @@ def test_preflight_reports_plan_and_backups(
 
 def test_developer_api_uses_separate_host(upstash: Provider, managed_access: ConnectionConfig) -> None:
     hosted_access = replace(managed_access, base_url="https://happy-cat-1.upstash.io")
+    # An empty base URL selects the default host, the real management API; the simulator serves both APIs.
     assert backups._get_management_access(hosted_access).base_url == ""
     assert backups._get_management_access(managed_access).base_url == managed_access.base_url
 

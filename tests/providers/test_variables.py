@@ -18,6 +18,7 @@ def test_fingerprint_depends_on_key_and_name() -> None:
 
 
 def test_diff_lists_added_removed_and_changed_variables() -> None:
+    # Variable(name, fingerprint, changed_at); VariableChange(name, kind, old and new fingerprint, changed_at).
     before = [Variable("A", "1"), Variable("B", "2", EARLIER), Variable("C", "3")]
     after = [Variable("B", "9", LATER), Variable("C", "3", LATER), Variable("D", "4", LATER)]
     assert diff_variables(before, after) == [
@@ -28,6 +29,7 @@ def test_diff_lists_added_removed_and_changed_variables() -> None:
 
 
 def test_unreadable_variable_is_compared_by_timestamp() -> None:
+    # An empty fingerprint (the second argument) means that the value cannot be read.
     assert diff_variables([Variable("A", "", EARLIER)], [Variable("A", "", EARLIER)]) == []
     assert diff_variables([Variable("A", "", EARLIER)], [Variable("A", "", LATER)]) == [
         VariableChange("A", "changed", "", "", LATER)

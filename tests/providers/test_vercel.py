@@ -44,6 +44,7 @@ def test_rollback_sends_one_post_with_reason_and_team(
 ) -> None:
     long_reason_attempt = replace(attempt_context, reason="Because of INC-1. " + "x" * 400)
     assert vercel.apply(access, ROLLBACK, long_reason_attempt).kind is OutcomeKind.SUCCEEDED
+    # "→" marks an outgoing request in the step log.
     changes = [line for line in log if line.startswith("→")]
     # The reason is truncated to 250 characters: 18 of text and 232 of padding.
     assert changes == [
@@ -66,6 +67,7 @@ def test_accepted_rollback_is_pending_until_aliases_move(
     simulators.advance(30)
     verification = vercel.verify(access, ROLLBACK, attempt_context)
     assert verification.proof is VerificationStatus.SATISFIED
+    # Each reading is (status, text), one per alias.
     assert {mark for mark, _ in verification.readings} == {"done"}
     assert len(verification.readings) == len(simulators.describe()["vercel"]["objects"]["aliases"])
     assert vercel.observe(access, ROLLBACK).identity == {"live": TARGET}
@@ -91,6 +93,7 @@ def test_manual_production_change_is_drift(vercel: Vercel, access: ConnectionCon
 def test_rollback_to_live_deployment_is_resolved_by_observing(
     repeat: str, vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # How Vercel responds to a rollback to the live deployment: with a conflict, or by skipping the job.
     simulators.update_settings("vercel", repeat=repeat)
     vercel.apply(access, ROLLBACK, attempt_context)
     simulators.advance(30)
@@ -214,6 +217,7 @@ def test_promotion_skips_rolling_release_stages(
 ) -> None:
     simulators.update_settings("vercel", release_stages=[10, 50])
     promote = ActionCall("promote", {"deployment": "dpl_5Bn1mXcD"})
+    # settle() resolves a call at plan time; its notes are (level, text) pairs.
     ((level, text),) = vercel.settle(access, promote).notes
     assert (level, "(10%, 50%). This step skips the stages" in text) == ("warning", True)
     # The first request starts the rolling release, and the second completes it.
@@ -233,6 +237,7 @@ def test_rolling_release_steps_are_bound_to_planned_deployment(
 ) -> None:
     parameters = {"deployment": "dpl_5Bn1mXcD"}
     simulators.run_action("vercel", "roll_out", **parameters, percent=10, stages=[10, 50])
+    # At plan time, settle() fills in the deployment being rolled out and, to continue, its next stage.
     assert vercel.settle(access, ActionCall("stop_rolling_release", {})).parameters == parameters
     assert vercel.settle(access, ActionCall("continue_rolling_release", {})).parameters == {**parameters, "percent": 50}
     with pytest.raises(ProviderError, match="is for dpl_5Bn1mXcD, not dpl_other"):
@@ -248,6 +253,7 @@ def test_rolling_release_steps_are_bound_to_planned_deployment(
 
 def test_no_inverse_without_definite_previous_deployment(vercel: Vercel, access: ConnectionConfig) -> None:
     observation = vercel.observe(access, ROLLBACK)
+    # The previous deployment is unknown, mixed, still changing, or the target itself.
     for live in ("", "mixed: a, b", "moving to x", TARGET):
         assert vercel.inverse_of(ROLLBACK, replace(observation, identity={"live": live})) is None
 
@@ -258,12 +264,14 @@ def test_deployments_are_listed_newest_first_with_metadata(vercel: Vercel, acces
     by_id = {deployment.reference: deployment for deployment in deployments}
     assert by_id[TARGET].served_production
     assert by_id[TARGET].commit
+    # If it is listed, this seeded deployment never served production.
     assert not by_id["dpl_6Pv5wNyG"].served_production if "dpl_6Pv5wNyG" in by_id else True
     assert "dpl_3Er8uFaP" not in by_id, "a failed build is not a rollback target"
 
 
 def test_deployment_list_follows_pagination(vercel: Vercel, access: ConnectionConfig, simulators: Simulators) -> None:
     single_page = vercel.deployments(access)
+    # One deployment per page.
     simulators.update_settings("vercel", deployments_page=1)
     assert single_page.is_complete
     assert len(single_page.deployments) > 2
@@ -280,6 +288,7 @@ def test_endless_pagination_marks_list_incomplete(vercel: Vercel, serve: Serve) 
 def test_deleted_deployment_is_excluded_from_list(deletion_field: str, vercel: Vercel, serve: Serve) -> None:
     rows = [{"uid": "dpl_1", "state": "READY", "created": 1}, {"uid": "dpl_2", "state": "READY", deletion_field: 5}]
     if deletion_field == "deleted":
+        # dpl_1 was deleted and restored later, so it stays in the list.
         rows[0] |= {"deleted": 5, "undeleted": 7}
     server = serve(respond_by_route({"GET /v7/deployments": respond_with(200, {"deployments": rows})}))
     assert [
@@ -288,6 +297,7 @@ def test_deleted_deployment_is_excluded_from_list(deletion_field: str, vercel: V
 
 
 def test_dashboard_link_is_only_built_for_real_vercel(vercel: Vercel, access: ConnectionConfig) -> None:
+    # `access` points at the simulator; STUB_ACCESS has no base URL, which means the real Vercel.
     assert vercel.link(access, ROLLBACK) == ""
     assert vercel.link(STUB_ACCESS, ROLLBACK).endswith("%5Bproject%5D%2Fdeployments")
     assert vercel.link(STUB_ACCESS, ActionCall("put_variable_back", {})).endswith("settings/environment-variables")
@@ -309,6 +319,7 @@ JOB = {"type": "rollback", "toDeploymentId": TARGET, "requestedAt": 1}
 def test_partly_moved_aliases_are_in_progress_unless_job_contradicts(
     job: Any, in_progress: bool, vercel: Vercel, serve: Serve, attempt_context: AttemptContext
 ) -> None:
+    # One alias already points at the target, and the other still at the old deployment.
     aliases = [
         {"domain": name, "target": "PRODUCTION", "deployment": {"id": reference}}
         for name, reference in (("a.example", TARGET), ("b.example", LIVE))
@@ -393,6 +404,7 @@ def test_malformed_responses_are_handled_as_unreadable(
     config = replace(STUB_ACCESS, base_url=serve(respond_by_route({PROJECT_ROUTE: respond_with(200, body)})).url)
     assert vercel.observe(config, ROLLBACK).seen is ObservedState.UNREADABLE
     assert vercel.verify(config, ROLLBACK, attempt_context).proof is VerificationStatus.NOT_YET
+    # The preflight still returns findings instead of raising.
     assert vercel.check(config)
 
 

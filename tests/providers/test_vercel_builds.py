@@ -65,6 +65,7 @@ def test_redeploy_of_prebuilt_output_warns(vercel: Vercel, serve: Serve) -> None
         "GET /v9/projects/prj_1": respond_with(200, {"id": "prj_1", "targets": {"production": {"id": "dpl_1"}}}),
     }
     config = ConnectionConfig(serve(respond_by_route(routes)).url, {"project_id": "prj_1"}, {"token": "vercel-token"})
+    # settle() resolves a call at plan time; its notes are (level, text) pairs.
     ((level, text),) = vercel.settle(config, ActionCall("redeploy", {"deployment": "dpl_1"})).notes
     assert (level, "reuses its output" in text) == ("warning", True)
 
@@ -75,6 +76,7 @@ def test_variable_changed_after_build_is_restored_from_live_release(
     """The live release was built with 2 and the previous one with 1; the variable then changed twice."""
     set_variable(account, "wrong")
     set_variable(account, "worse")
+    # settle() picks the source build at plan time; the warning note mentions the previous release.
     resolved = vercel.settle(access, RESTORE_VARIABLE)
     assert resolved.parameters == {"deployment": LIVE}
     assert [level for level, _ in resolved.notes] == ["ok", "warning"]
@@ -82,6 +84,7 @@ def test_variable_changed_after_build_is_restored_from_live_release(
 
 
 def test_variable_changed_by_live_release_is_restored_from_previous(vercel: Vercel, access: ConnectionConfig) -> None:
+    # settle() returns the parameters that it fills in at plan time: none if the deployment is given.
     assert vercel.settle(access, RESTORE_VARIABLE).parameters == {"deployment": PREVIOUS}
     explicit_call = ActionCall("put_variable_back", {"variable": VARIABLE_NAME, "deployment": "dpl_9Gk4hVsJ"})
     assert vercel.settle(access, explicit_call).parameters == {}
@@ -150,6 +153,7 @@ def test_branch_build_is_not_promoted_automatically(
 def test_replaced_check_passes_once_merged_commit_is_live(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The check passes only while a newer deployment than LIVE serves production.
     check = ActionCall("replaced", {"deployment": LIVE})
     assert vercel.examine(access, check).holds is False
     simulators.run_action(
@@ -172,6 +176,7 @@ def test_hold_releases_disables_auto_assignment_after_promotion(
 ) -> None:
     simulators.run_action("vercel", "configure", project="prj_portal", autoAssignCustomDomains=False)
     promote = ActionCall("promote", {"deployment": PREVIOUS})
+    # The plan-time note (level, text) recommends the follow-up action.
     assert "hold_releases" in vercel.settle(access, promote).notes[0][1]
     vercel.apply(access, promote, attempt_context)
     simulators.advance(30)
@@ -186,8 +191,10 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
         ActionCall("rollback", {"deployment": PREVIOUS}),
         ActionCall("cut_off_pages", {"deployment": LIVE}),
     )
+    # With skew protection off, the plan has no notes and there is nothing to cut off.
     assert vercel.settle(access, rollback).notes == ()
     assert vercel.observe(access, cut_off).seen is ObservedState.DESIRED
+    # Turn it on for 12 hours.
     simulators.run_action("vercel", "configure", project="prj_portal", skewProtectionMaxAge=43200)
     assert (
         f"Active sessions on {LIVE} can keep using it for up to 12 hours" in vercel.settle(access, rollback).notes[0][1]

@@ -65,6 +65,7 @@ def test_maintenance_redirects_all_paths_until_disabled(
 
 def test_maintenance_page_assets_and_allowed_paths_are_exempt() -> None:
     call = ActionCall("maintenance_on", {"let_through": ["/api/hooks/*", "/health"]})
+    # The pattern matches the paths that are redirected to the maintenance page.
     pattern = re.compile(maintenance._build_source_pattern(call))
     exempt_paths = [
         "/maintenance.html",
@@ -86,12 +87,14 @@ def test_inverse_restores_exempt_paths(
     assert vercel.inverse_of(MAINTENANCE_OFF, vercel.observe(access, MAINTENANCE_OFF)) == with_exemptions
     without_exemptions = ActionCall("maintenance_on", {"page": "/away"})
     assert vercel.observe(access, without_exemptions).seen is ObservedState.OTHER
+    # An exempt path must start with a slash.
     assert vercel.problems(ActionCall("maintenance_on", {"let_through": ["health"]}))
 
 
 def test_on_and_off_are_inverses(vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext) -> None:
     vercel.apply(access, MAINTENANCE_ON_EXTERNAL, attempt_context)
     observation = vercel.observe(access, MAINTENANCE_OFF)
+    # Undoing any change restores the external page; a call that changes nothing has no inverse.
     assert vercel.inverse_of(MAINTENANCE_OFF, observation) == MAINTENANCE_ON_EXTERNAL
     assert vercel.inverse_of(MAINTENANCE_ON, observation) == MAINTENANCE_ON_EXTERNAL
     assert vercel.inverse_of(MAINTENANCE_ON_EXTERNAL, observation) is None
@@ -132,6 +135,7 @@ def test_unrelated_draft_is_never_published(
 def test_retry_publishes_draft_left_by_failed_attempt(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Saving the rule as a draft succeeds, but publishing it fails once.
     simulators.inject_fault("status", slug="vercel", path="routes/versions", status=422)
     outcome = vercel.apply(access, MAINTENANCE_ON, attempt_context)
     assert outcome.kind is OutcomeKind.REJECTED
@@ -188,6 +192,7 @@ def test_pause_blocks_traffic_and_is_reversible(
     assert visit_site(simulators, "/").status == 503
     assert vercel.inverse_of(PAUSE, baseline) == UNPAUSE
     assert vercel.inverse_of(UNPAUSE, vercel.observe(access, UNPAUSE)) == PAUSE
+    # Pausing an already paused project changes nothing, so it has no inverse.
     assert vercel.inverse_of(PAUSE, vercel.observe(access, PAUSE)) is None
     vercel.apply(access, UNPAUSE, attempt_context)
     assert visit_site(simulators, "/").status == 200

@@ -44,6 +44,7 @@ def test_all_checks_pass_in_initial_state(access: ConnectionConfig) -> None:
 def test_token_expiry_is_reported_when_available(
     days: int | None, level: str, text: str, access: ConnectionConfig, simulators: Simulators
 ) -> None:
+    # `days` is the token's remaining lifetime: 0 means no expiry, and None that Vercel does not say.
     simulators.update_settings("vercel", token_days=days)
     (finding,) = get_findings(access, "expiry")
     assert finding.level == level
@@ -70,6 +71,7 @@ def test_permissions_fall_back_to_team_role(access: ConnectionConfig, simulators
     levels = {}
     for rights in ("full", "deploy", "read"):
         simulators.update_settings("vercel", rights=rights)
+        # The empty project has no permission details, so the check has to use the team role.
         levels[rights] = [finding.level for finding in preflight._check_permissions(access, {})]
     assert levels == {"full": ["ok"], "deploy": ["ok", "warning"], "read": ["error"]}
     assert "personal account" in preflight._check_permissions(replace(access, settings={}), {})[0].message
@@ -85,6 +87,7 @@ def test_warns_before_last_rollback_candidate_expires(serve: Serve) -> None:
     access = ConnectionConfig(
         serve(respond_with(200, {"deployments": deployments})).url, {"project_id": "prj_1"}, {"token": "vercel-token"}
     )
+    # dpl_2 is live; dpl_1, the only rollback target, expires in three days.
     findings = preflight._check_rollback_targets(access, "dpl_2")
     assert [finding.level for finding in findings] == ["ok", "warning"]
     assert "1 earlier deployment" in findings[0].message
@@ -100,8 +103,10 @@ def test_hobby_plan_limits_are_reported(access: ConnectionConfig, simulators: Si
 def test_unrestorable_variables_are_counted(access: ConnectionConfig, simulators: Simulators) -> None:
     (finding,) = get_findings(access, "variables")
     assert "1 of 3 environment variables" in finding.message
+    # A warning is added when Vercel withholds the variables of past builds.
     simulators.update_settings("vercel", tells_deployment_env=False)
     assert [finding.level for finding in get_findings(access, "variables")] == ["ok", "warning"]
+    # Only the warning remains when the variables cannot be read at all.
     simulators.inject_fault("status", slug="vercel", path="/env", reads=True, status=403, times=9)
     (finding,) = get_findings(access, "variables")
     assert (finding.level, "cannot be detected or restored" in finding.message) == ("warning", True)
