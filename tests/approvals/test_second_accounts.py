@@ -23,13 +23,14 @@ ONE_APPROVER_RULE = {"any_of": ["founder", "technical-lead"]}
 
 
 def approve(approval_request: ApprovalRequest, person: Person) -> None:
+    """Approve as `person`, reloaded from the database so that role changes apply."""
     fresh = Person.objects.get(pk=person.pk)
     lifecycle.vote(approval_request, by=fresh, decision="approve", content_hash=approval_request.content_hash)
 
 
 @pytest.fixture(params=["mailbox", "name"])
 def twin(team: Any, request: Any) -> Person:
-    """A second account of Rae, the requester."""
+    """A second account of Rae, the requester, matched by either an alias of her mailbox or her name."""
     name, domain = team.rae.email.split("@")
     identities = {
         "mailbox": {"name": "Somebody", "email": f"{name[:3]}.{name[3:]}+2@{domain}"},

@@ -43,6 +43,7 @@ def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
     first_vote = approve(approval_request, team.ava)
     withdrawn = lifecycle.withdraw_vote(first_vote, by=team.ava)
     assert withdrawn.withdrawn_at
+    # Withdrawing again is a no-op.
     assert lifecycle.withdraw_vote(first_vote, by=team.ava).withdrawn_at == withdrawn.withdrawn_at
     approve(approval_request, team.cleo)
     approval_request.refresh_from_db()
@@ -50,6 +51,7 @@ def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
     recast_vote = approve(approval_request, team.ava)
     approval_request.refresh_from_db()
     assert (recast_vote.pk != first_vote.pk, approval_request.state) == (True, "granted")
+    # Only the recast vote was consumed by the grant; the withdrawn one was not.
     assert [vote.consumed_at is None for vote in Vote.all_objects.filter(person=team.ava).order_by("cast_at")] == [
         True,
         False,
@@ -83,10 +85,12 @@ def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> No
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         record_event(events.VOTE_WITHDRAWN, approval_request, by=team.ava, title="x", role="x")
         Vote.objects.filter(pk=vote.pk).update(withdrawn_at=database_now())
+    # RG013: the request is closed.
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG013"
 
 
 def test_database_requires_audited_withdrawal_and_blocks_other_updates(team: Any) -> None:
+    """The triggers raise RG012 for a missing audit event and RG011 for an immutable row."""
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
@@ -135,6 +139,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
             )
             assert vote.consumed_at
             win_counts["decided"] += 1
+    # Both orderings must actually have occurred.
     assert min(win_counts.values()) >= ROUNDS // 4, win_counts
 
 
@@ -158,6 +163,7 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
     page = compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
     assert "Approve: Do it" in page
     assert "Withdrawn" in compact_html(browser.get("/approvals/"))
+    # Cleo has no vote to withdraw.
     assert sign_in(team.cleo).post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 404
 
 
@@ -168,6 +174,7 @@ def test_api_withdraws_only_own_vote(team: Any) -> None:
     assert make_api_client(team.cleo, "approve").delete(path).status_code == 404
     assert make_api_client(team.ava, "write").delete(path).json()["code"] == "scope_missing"
     client = make_api_client(team.ava, "approve")
+    # "given" lists the votes that currently count.
     assert client.delete(path).json()["given"] == []
     assert client.delete(path).status_code == 200  # idempotent
     approve(approval_request, team.ava)
@@ -255,6 +262,7 @@ def test_stakeholder_cannot_see_titles_of_other_requests(team: Any) -> None:
 
 @pytest.mark.parametrize("name", ["", "<script>", "x" * 61])
 def test_vote_with_unrequired_role_is_forbidden(team: Any, name: str) -> None:
+    """`name` is the role to vote as. An empty one selects the voter's own required role."""
     approval_request = team.request_approval()
     if name:
         with pytest.raises(ForbiddenError):

@@ -40,4 +40,5 @@ def item(checklist):
 
 @pytest.fixture
 def tess(environment):
+    """A technical lead."""
     return PersonFactory(organisation=environment.organisation, roles=["technical-lead"], name="Tess Technical")

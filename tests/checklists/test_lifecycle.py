@@ -47,6 +47,7 @@ def test_double_click_records_one_completion(item, ian):
 
 
 def test_completing_item_requires_permission(item, stella, mallory):
+    # Stella is a stakeholder, and Mallory belongs to another organisation.
     for person in (stella, mallory):
         with pytest.raises(ForbiddenError):
             lifecycle.set_item_result(item, by=person, result="done")
@@ -75,6 +76,7 @@ def test_concurrent_completions_record_one_per_item(checklist, ian, tess):
     first, second, third = checklist.items.all()
 
     def complete_item(pair):
+        """Complete the item in an (item, person) pair on this thread's own connection."""
         try:
             lifecycle.set_item_result(pair[0], by=pair[1], result="done")
         finally:

@@ -14,6 +14,7 @@ def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, i
     assert "Data integrity" in text
     assert "0 of 3" in text
     assert f'value="{item.pk}:done"' in text
+    # "tick" is the ID of the form that all the item buttons submit.
     assert text.count('id="tick"') == 1
 
 
@@ -64,6 +65,7 @@ def test_api_lists_and_completes_items(api_client_for, ian, incident, item):
     response = client.post(f"/checklist-items/{item.pk}/completions", {"result": "done", "evidence": "graph 7"})
     assert (response.status_code, response.json()["item"]["state"]) == (201, "done")
     checklist_json = client.get(f"/incidents/{incident.pk}/checklists").json()["items"][0]
+    # "ticked" is the item's latest completion.
     assert checklist_json["items"][0]["ticked"]["person"]["name"] == "Ian Commander"
     assert client.post(f"/checklist-items/{item.pk}/completions", {"result": "perhaps"}).json()["field"] == "result"
 

@@ -11,6 +11,7 @@ def test_path_is_checked_relative_to_public_url(environment):
     result = run_check(environment, {"path": "/projects/demo", "status": 200})
     assert (result.ok, result.status) == (True, 200)
     assert result.message.startswith("/site/motion-mavericks/projects/demo returned 200 (")
+    # Each reading is (state, text) for one assertion.
     assert result.readings == (("done", "returned 200"),)
 
 
@@ -57,6 +58,7 @@ def test_json_subset_matches_at_any_depth(value, expected, is_match):
 def test_private_ip_is_blocked(environment, monkeypatch, provider_simulators):
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     result = run_check(environment, {"path": "/projects/demo"})
+    # "unreadable" means that the check could not be made at all, as opposed to failing.
     assert (result.ok, result.unreadable) == (False, True)
     assert "Address not allowed" in result.message
 
@@ -75,6 +77,7 @@ def test_redirect_is_not_followed(environment, provider_simulators):
     provider_simulators.inject_fault("redirect", slug="site", reads=True)
     result = run_check(environment, {"path": "/projects/demo"})
     assert not result.ok
+    # Matches any 30x status.
     assert "returned 30" in result.message
 
 

@@ -67,6 +67,7 @@ def test_no_round_without_public_url(environment):
 @pytest.mark.django_db(transaction=True)
 def test_concurrent_workers_run_one_round(environment):
     def tick(_):
+        """Each run returns how many rounds it made, so six concurrent runs must total one."""
         try:
             return run_due_probes()
         finally:
@@ -92,6 +93,7 @@ def test_late_probe_does_not_drift(environment):
     late = timezone.now() - timedelta(seconds=3)
     Probe.objects.update(next_at=late)
     assert run_due_probes() == 1
+    # The next round is one 10-second interval after the scheduled time, not after now.
     assert Probe.objects.get().next_at == late + timedelta(seconds=10)
 
 
@@ -109,6 +111,7 @@ def test_query_count_is_independent_of_probe_count(environment):
         with CaptureQueriesContext(connection) as queries:
             round_count = run_due_probes()
         query_counts.append((round_count, len(queries)))
+    # Each entry is (rounds run, queries): four probes cost as many queries as one.
     assert query_counts == [(1, query_counts[0][1]), (4, query_counts[0][1])]
 
 
@@ -122,6 +125,7 @@ def test_query_count_is_independent_of_probe_count(environment):
     ],
 )
 def test_lagging_probe_reports_actual_interval(environment, every, ago, expected_text):
+    """The rounds are `every` seconds apart, and the last was `ago` seconds ago. The configured interval is 10s."""
     assert probe_interval.describe_intervals([environment]) == {}
     create_rounds(environment, 0, 0, 0, 0, 0, 0, every=every, ago=ago)
     (panel,) = build_environment_panels(environment.service)
@@ -129,10 +133,12 @@ def test_lagging_probe_reports_actual_interval(environment, every, ago, expected
 
 
 def test_error_series_is_downsampled(environment):
+    # 1,000 rounds over 10,000 seconds: the first half has no failures, the second 5 of 10.
     create_rounds(environment, *([0] * 500 + [5] * 500))
     since = timezone.now() - timedelta(seconds=10_010)
     points = readings.get_error_rate_series(environment, since)
     assert len(points) <= readings.MAX_CHART_POINTS + 1
+    # Each point is (time, error percent).
     assert (points[0][1], points[-1][1]) == (0.0, 50.0)
     assert points == sorted(points)
 
@@ -186,6 +192,7 @@ def test_rising_and_falling_errors_are_recorded_once_each(environment, restore_g
 
 
 def probe_due_now(environment):
+    """Make the environment's probe due and run one round."""
     Probe.objects.filter(environment=environment).update(next_at=timezone.now())
     assert run_due_probes() == 1
 
@@ -202,6 +209,7 @@ def probe_due_now(environment):
     ],
 )
 def test_environment_is_healthy_only_with_recent_rounds_within_limit(environment, failures, requests, ago, state, text):
+    """`failures` holds each round's failure count, oldest first; the last round was `ago` seconds ago."""
     create_rounds(environment, *failures, requests=requests, ago=ago)
     health_status = get_health(environment)
     assert (health_status.state, health_status.text) == (state, text)

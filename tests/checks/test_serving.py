@@ -16,6 +16,7 @@ def test_version_is_read_from_header_or_json(environment):
 
 
 def test_error_response_status_is_reported(environment):
+    # The live release in the fixture is broken, so its health endpoint returns 500.
     assert fetch_version(environment).status == 500
 
 

@@ -106,6 +106,7 @@ def test_watch_exit_code_reflects_rollback_outcome(scenario: Any, run_cli: RunCl
 
 
 def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli: RunCli) -> None:
+    # run_cli() returns (exit code, stdout, stderr).
     assert run_cli(scenario.rae, "gate", "v2.32.0")[:2] == (
         command_line.EXIT_OK,
         "v2.32.0 of portal can be deployed to production.\n",

@@ -48,6 +48,7 @@ class Runner:
         return result.returncode
 
     def _github_job(self, action: str, sha: str, tag: str, inputs: dict[str, str]) -> tuple[str, str, dict[str, str]]:
+        """Return the shell, script and environment variables that GitHub Actions would use for the job."""
         github = {"sha": sha, "ref_name": tag or "main", "ref_type": "tag" if tag else "branch", "actor": "ada"}
         context = {f"github.{name}": value for name, value in github.items()}
 
@@ -62,6 +63,7 @@ class Runner:
         return "bash", step["run"], {**variables, "RUNNER_TEMP": str(self.directory)}
 
     def _gitlab_job(self, action: str, sha: str, tag: str, inputs: dict[str, str]) -> tuple[str, str, dict[str, str]]:
+        """Return the shell, script and environment variables that GitLab CI would use for the job."""
         variables = {"CI_COMMIT_SHA": sha, "CI_COMMIT_REF_NAME": tag or "main", "GITLAB_USER_LOGIN": "ada"}
         variables |= {"CI_COMMIT_TAG": tag} if tag else {"CI_COMMIT_BRANCH": "main"}
         variables |= {f"PORTAL_{name.upper()}": value for name, value in inputs.items()}
@@ -81,6 +83,7 @@ def runner(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Runner]:
+    """A runner for each CI platform, pointed at a live server where every release has a rollback plan."""
     settings.ALLOWED_HOSTS = ["127.0.0.1"]
     monkeypatch.setattr(
         playbook_lookup,
@@ -99,11 +102,13 @@ def runner(
 
 
 def roll_back_to(reference: str) -> None:
+    """Record a rollback that pins the environment to the deployment with this reference."""
     target = Deployment.objects.get(reference=reference)
     lifecycle.record_went_live(target.environment, target, by=SYSTEM, pinned=True)
 
 
 def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:
+    """GOOD, BAD and NEXT are commit hashes. After the rollback, only the pinned commit may deploy."""
     assert runner.run("register", GOOD, reference="good") == 0
     assert runner.run("register", BAD, reference="bad") == 0
     roll_back_to("good")

@@ -41,6 +41,7 @@ class FakePortalHandler(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def server_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The URL of a running FakePortalHandler server, with client retry delays disabled."""
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
     FakePortalHandler.keys, FakePortalHandler.requested_paths = [], []
     with HTTPServer(("127.0.0.1", 0), FakePortalHandler) as server:
@@ -51,6 +52,7 @@ def server_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 def test_lost_response_is_retried_with_same_idempotency_key(server_url: str) -> None:
     assert PortalClient(server_url, "rb_x").post("/incidents", {"title": "Uploads fail"}) == {"id": "1"}
+    # The server drops the first POST, so it saw two requests with one key.
     assert len(FakePortalHandler.keys) == 2
     assert len(set(FakePortalHandler.keys)) == 1
 
@@ -68,6 +70,7 @@ def test_non_portal_response_raises_error(server_url: str) -> None:
 
 def test_closed_stream_is_distinguished_from_heartbeat(server_url: str) -> None:
     events = PortalClient(server_url, "rb_x").stream("/incidents/1/stream", after=6)
+    # None stands for a heartbeat.
     assert [next(events), next(events)] == [{"seq": 7}, None]
     with pytest.raises(UnavailableError, match="closed the event stream"):
         next(events)

@@ -74,6 +74,7 @@ EXPECTED_ALERTS: dict[str, list[tuple[str, str, bool, str]]] = {
 
 @pytest.mark.parametrize("slug", PAYLOADS)
 def test_provider_payloads_are_normalised_to_alerts(slug: str) -> None:
+    """Each expected alert is (key, title, is firing, labels as "name=value" text)."""
     hook = get_provider(slug).hook
     assert hook
     parsed_alerts = [
@@ -107,6 +108,7 @@ def test_sentry_issue_has_stable_key_and_portal_pages_are_ignored() -> None:
         ("issue:9", True),
         ("issue:9", False),
     ]
+    # The "rollback-portal-" key marks a page that the portal itself sent.
     portal_page = {"event_type": "incident.triggered", "data": {"id": "Q2", "incident_key": "rollback-portal-abc"}}
     assert list(pagerduty.alerts({"event": portal_page})) == []
 
@@ -131,6 +133,7 @@ def source(environment: Any) -> Connection:
 
 
 def create_rule(environment: Any, connection: Connection | None, incident_severity: str = "P1", **labels: str) -> Any:
+    """Create a rule that declares an incident of `incident_severity` for alerts with these labels."""
     return alert_rules.create_rule(
         environment.organisation,
         by=SYSTEM,
@@ -172,6 +175,7 @@ def test_first_alert_declares_incident_and_later_alerts_join_it(environment: Any
     assert post_alert(source, status="resolved") == 200
     incident.refresh_from_db()
     assert incident.state == "investigating", "a resolved alert must not resolve the incident"
+    # "alert.told" records an alert being attached to the incident: once for f1 and once for f3.
     kinds = list(Event.objects.for_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
     assert kinds == ["incident.declared", "alarm.raised", "alert.told", "alert.told", "alert.ended"]
 

@@ -88,6 +88,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     deliver_due()
     pages = Notification.objects.filter(incident=incident, reason__startswith="alarm:")
     assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
+    # page_on_call() returns the number of notifications queued; a repeat queues none.
     assert alert_paging.page_on_call() == 0
 
     # User reports meet the trigger, and the pre-approved rollback runs without further approval.
@@ -102,7 +103,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
         "incident.declared",
         "alert.told",
         "rollback.proposed",
-        "question.agreed_beforehand",
+        "question.agreed_beforehand",  # granted by the pre-approval
         "rollback.approved",
     ]
     assert [kind for kind in kinds if kind in expected] == expected
@@ -121,6 +122,7 @@ def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -
     assert alert_paging.page_on_call() == 1, "a P2 notifies only the chat"
     IncidentDetection.objects.update(raised_at=database_now() - timedelta(hours=3))
     record_detection(calm_scenario.environment, title="Down", description="Alerts: no responses", severity="P0")
+    # A P0 notifies both the chat and the pager, once.
     assert alert_paging.page_on_call() == 2
     page = Notification.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
     assert page.text.startswith("P0 ")
@@ -182,6 +184,7 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
         calm_scenario.publish(text).playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1"
     )
     environment = calm_scenario.environment
+    # 4 of 20 requests fail: 20%, against a threshold of 5%.
     ProbeRound.objects.create(
         organisation_id=environment.organisation_id, environment=environment, at=database_now(), requests=20, failures=4
     )

@@ -112,6 +112,7 @@ def test_changing_signal_source_or_publishing_alone_counts_as_involvement(calm_s
     trigger_state = TriggerState("It fails", database_now())
 
     def find_causes(trigger: Trigger) -> dict[str, str]:
+        """Map the ID of each person involved in causing the trigger to the reason."""
         current_watch = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
         return conflict_of_interest.find_involved_people(current_watch, trigger, trigger_state)
 

@@ -54,10 +54,12 @@ def make_alerts(count: int, status: str = "firing", start: int = 0, **labels: st
 
 
 def encode(alerts: list[dict[str, Any]]) -> bytes:
+    """Encode the alerts as the body of an Alertmanager webhook."""
     return json.dumps({"groupKey": "{}:{}", "status": alerts[0]["status"], "alerts": alerts}).encode()
 
 
 def send(source: Connection, alerts: list[dict[str, Any]]) -> HttpResponse:
+    """Post the alerts to the connection's webhook as one authenticated notification."""
     return post_webhook(f"/hooks/{source.provider}/{source.pk}", encode(alerts), AUTHORIZATION)
 
 
@@ -86,6 +88,7 @@ def test_late_alerts_add_one_entry(source: Connection) -> None:
     notify(source, make_alerts(100))
     commander = PersonFactory(organisation=source.organisation, roles=["incident-commander"])
     lifecycle.resolve(Incident.objects.get(), by=commander)
+    # These alerts started before the incident was resolved; the restarted ones below open a new incident.
     assert notify(source, make_alerts(99)) == {"alert.late": 1}
     restarted = [{**alert, "startsAt": timezone.now().isoformat()} for alert in make_alerts(100)]
     assert notify(source, restarted) == {"incident.declared": 1, "alarm.raised": 1, "alert.told": 1}
@@ -97,6 +100,7 @@ def test_each_environment_gets_one_incident_at_its_highest_severity(environment:
     create_rule(other, source, "P2", severity="critical", region="eu")
     alerts = make_alerts(3) + make_alerts(3, start=3, team="payments") + make_alerts(3, start=6, region="eu")
     assert send(source, alerts + alerts[:1]).status_code == 200
+    # Each entry is (environment, severity, alert count). The repeated first alert counts once.
     incidents = {
         (incident.environment, incident.severity, incident.alerts.count()) for incident in Incident.objects.all()
     }
@@ -130,6 +134,7 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
 
 
 def test_lock_timeout_is_a_retryable_503(transactional_db: None, source: Connection) -> None:
+    # Hold the connection's alert lock in another session so that the webhook times out waiting for it.
     lock_holder = connections.create_connection("default")
     lock = [f"alerts:{source.pk}"]
     with lock_holder.cursor() as cursor:

@@ -59,6 +59,7 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
         browser.post(f"{incident_url}user-reports/", {"text": "My link is dead", "critical": "on"}).status_code == 302
     )
     assert UserReport.objects.filter(incident=incident, critical=True, text="My link is dead").exists()
+    # "right" is the verdict on whether the alert was a real problem: "yes" or "no".
     assert browser.post(f"{incident_url}verdict/", {"right": "perhaps"}).status_code == 422
     assert browser.post(f"{incident_url}verdict/", {"right": "no"}).status_code == 302
     assert IncidentDetection.objects.get().confirmed is False
@@ -82,6 +83,7 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
     assert send("alert-rules", 422, **location, severity="P0")["field"] == "labels"
     watch = send("monitors", **location, playbook=playbook.slug)
     assert send(f"monitors/{watch['id']}/pre-approval", days=99, status=422)["field"] == "days"
+    # "agreement" is the pre-approval, and "asked" means that it awaits votes.
     assert send(f"monitors/{watch['id']}/pre-approval", days=1)["agreement"]["state"] == "asked"
     assert send("user-reports", **location, critical=True)["incident"] is None
     assert send(f"incidents/{calm_scenario.incident.pk}/alert-classification", 404, right=True)["code"] == "not_found"
@@ -89,6 +91,7 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
         path: admin.get(f"/api/v1/{path}").json()["items"]
         for path in ("monitors", "alert-rules", "user-reports", "alarms")
     }
+    # One monitor, one rule and one report exist, and no alarm was raised.
     assert [len(items) for items in rows_by_path.values()] == [1, 1, 1, 0]
     for path in (f"monitors/{watch['id']}/pre-approval", f"monitors/{watch['id']}", f"alert-rules/{rule['id']}"):
         assert admin.delete(f"/api/v1/{path}").status_code == 204

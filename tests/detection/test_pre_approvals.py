@@ -95,6 +95,7 @@ def test_stakeholders_are_notified_of_automatic_rollback(
     calm_scenario: Any, watch: Watch, active_pre_approval: Any
 ) -> None:
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+    # The function returns how many rollbacks it announced: none before the start, then this one, once.
     assert announce_automatic_rollbacks() == 0
     pre_approvals.start_rollback(proposal)
     lifecycle.start_recovery(proposal.rollback.incident)
@@ -169,6 +170,7 @@ def test_concurrent_workers_propose_and_start_once(calm_scenario: Any, watch: Wa
     Watch.objects.filter(pk=watch.pk).update(next_check_at=timezone.now() - timedelta(seconds=1))
     with race_pool(2) as pool:
         outcomes = pool.run_simultaneously(lambda: poll_watch(watch.pk), lambda: poll_watch(watch.pk))
+    # poll_watch() returns True only for the worker that claimed the watch.
     assert sorted(outcome.value for outcome in outcomes) == [False, True]
     assert Proposal.objects.get().pre_approval == active_pre_approval
     assert Rollback.objects.get().state == "queued"

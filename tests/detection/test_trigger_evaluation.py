@@ -50,6 +50,7 @@ def test_value_must_exceed_threshold_for_whole_duration() -> None:
 
 
 def test_missing_reading_never_fires_and_long_gap_resets_streak() -> None:
+    """The trigger needs five minutes above 5. None is a missing reading: one is tolerated; three reset the streak."""
     assert [state.met for state in evaluate_readings(ERROR_RATE_TRIGGER, [6, 6, 6, 6, None])] == [False] * 5
     assert [state.met for state in evaluate_readings(ERROR_RATE_TRIGGER, [6, 6, 6, None, 6])][-1]
     assert not any(state.met for state in evaluate_readings(ERROR_RATE_TRIGGER, [6, 6, None, None, None, 6, 6]))

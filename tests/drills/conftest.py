@@ -37,6 +37,7 @@ def playbook(environment):
 
 @pytest.fixture
 def staging(environment):
+    """A staging environment with a known good v1 and a newer, live v2."""
     staging_environment = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
     create_live_deployment(staging_environment, "v1", 600, good=True)
     create_live_deployment(staging_environment, "v2", 60)

@@ -84,6 +84,7 @@ def test_drill_is_rejected_if_connection_reaches_production(environment, staging
 
 
 def publish_playbook(slug, step, environment):
+    """Publish a playbook whose first step is the YAML fields in `step`, followed by a chat post and a check."""
     text = f"version: 1\nslug: {slug}\nname: {slug}\nsteps:\n  - {{name: Do it, {step}}}\n"
     text += "  - {name: Tell them, use: chat.post, with: {text: Done}}\n  - {name: Look, check: {path: /}}\n"
     draft = playbooks.create_draft(environment.organisation, by=SYSTEM, content=text)
@@ -91,6 +92,7 @@ def publish_playbook(slug, step, environment):
 
 
 def propose(incident, playbook, person, environment):
+    """Propose rolling the environment back to v1 with the playbook."""
     target = environment.deployments.filter(version="v1").first()
     proposal_input, draft = proposals.prepare(
         incident, by=person, revision=playbook.published, target=target, inputs={}, environment=environment
@@ -112,6 +114,7 @@ def test_steps_are_timed_and_closing_schedules_next_drill(playbook, staging, ian
     assert timed.expected == timedelta(seconds=60)
     assert timed.steps[0].actual is not None
     lifecycle.close(drill, by=ian, outcome="trouble", lessons="Nobody knew the password.")
+    # "held" is the state of a completed drill.
     drill.refresh_from_db()
     assert (drill.state, Incident.objects.get(pk=drill.incident_id).state) == ("held", "resolved")
     (next_drill,) = list_upcoming(playbook.organisation)
@@ -155,6 +158,7 @@ def test_drill_is_started_and_closed_through_pages(browser_for, ian, stella, pla
     response = browser.post("/drills/playbooks/by-hand/start/", {"environment": staging.pk})
     assert "Put it back" in browser.get(response.url).content.decode()
     drill = Drill.objects.get()
+    # The lessons learnt are required.
     assert browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked"}).status_code == 422
     browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked", "lessons": "Keep the key at hand."})
     assert "Keep the key at hand." in browser.get("/drills/").content.decode()

@@ -146,11 +146,14 @@ def parse_client_credentials(header: str, form: dict[str, str]) -> tuple[str, st
 
 
 def _parse_query(query: str) -> dict[str, str]:
+    """Parse a query string, keeping the first value of each parameter."""
     return {name: values[0] for name, values in parse_qs(query).items()}
 
 
 def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
+        """Return an HTTP handler class that serves this provider's endpoints and logs each request."""
+
         def do_GET(self) -> None:
             parts = urlsplit(self.path)
             provider.request_log.append((parts.path, _parse_query(parts.query)))

@@ -41,6 +41,7 @@ def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     assert "About 65% of users were affected." in text
     assert "- Time to detect: 9m (target: 5m)." in postmortem.latest_revision.went_badly
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
+    # Starting again returns the existing postmortem.
     assert lifecycle.start(incident, by=ian) == postmortem
 
 
@@ -69,6 +70,7 @@ def test_calendar_file_invites_participants(incident, ian, tom):
 def test_evidence_is_exported_as_one_zip(incident, postmortem, ian):
     notes.add_note(incident, by=ian, text="Seen", files=[notes.UploadedAttachment("seen.txt", b"500")])
     archive = ZipFile(BytesIO(evidence.build_response(incident).content))
+    # Attachments are stored as files/<prefix>-<name>; keep only the name.
     names = [name.rpartition("-")[2] if name.startswith("files/") else name for name in archive.namelist()]
     assert {"incident.json", "timeline.json", "postmortem.md", "record.jsonl", "seen.txt", "SHA256SUMS"} <= set(names)
     assert "Seen" in archive.read("timeline.json").decode()
@@ -104,6 +106,7 @@ def test_concurrent_edits_merge_unless_same_field_changed(postmortem, ian, tom):
     assert (merged.causes, merged.impact) == ("The key was changed.", "Agencies.")
     with pytest.raises(ApplicationError, match="Merge both versions") as exc_info:
         lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "Nobody looked."})
+    # "theirs" holds the saved values of the conflicting fields.
     assert exc_info.value.extra["theirs"] == {"causes": "The key was changed."}
     assert postmortem.latest_revision.number == 3
 
@@ -129,6 +132,7 @@ def test_revisions_are_immutable(postmortem):
 
 
 def test_timeline_accepts_only_events_of_its_incident(postmortem, ian):
+    # "chosen" is the sequence numbers of the audit events to show in the timeline.
     declared_event = postmortem.latest_revision.event_seqs[0]
     revision = lifecycle.revise(postmortem, by=ian, based_on=1, changes={"chosen": [declared_event]})
     assert revision.event_seqs == [declared_event]

@@ -51,6 +51,7 @@ def test_conflicting_edit_shows_both_versions(browser_for, incident, ian, tom):
 
 
 def test_api_enforces_same_rules_as_pages(api_client_for, incident, ian, tom, stella, mallory):
+    """Ian is the author and Tom the reviewer; Stella is a stakeholder, and Mallory belongs to another organisation."""
     url = f"/incidents/{incident.pk}/postmortem"
     assert api_client_for(ian).get(url).status_code == 404
     create_response = api_client_for(ian).post(url)

@@ -55,7 +55,7 @@ def get_issue_key() -> str:
 
 
 def close_issue(simulators, slug: str, *, dropped: bool = False) -> None:
-    """Close the issue in the simulated tracker."""
+    """Close the issue in the simulated tracker, as abandoned if `dropped` and otherwise as done."""
     if slug == "github":
         reason = "not_planned" if dropped else "completed"
         simulators.run_action(slug, "close", repository=REPOSITORY, number=get_issue_key(), reason=reason)
@@ -98,6 +98,7 @@ def test_webhook_closes_task_immediately(slug, task, incident):
     signature = hmac.new(WEBHOOK_SECRET.encode(), body, hashlib.sha256).hexdigest()
     headers = {header: signature if slug == "linear" else f"sha256={signature}"}
     response = Client().post(f"/hooks/{slug}/{connection.pk}", body, content_type="application/json", headers=headers)
+    # "taken" means that the webhook was accepted.
     assert response.json()["taken"] is True
     task.refresh_from_db()
     assert (task.state, task.is_closed_externally) == ("done", True)
@@ -108,6 +109,7 @@ def test_webhook_closes_task_immediately(slug, task, incident):
 
 
 def test_polling_detects_closed_issue(slug, task, provider_simulators):
+    # poll_due_issues() returns the number of tasks that it closed.
     assert tracked_tasks.poll_due_issues() == 0
     close_issue(provider_simulators, slug, dropped=True)
     assert tracked_tasks.poll_due_issues() == 0, "each issue is polled at most once every ten minutes"

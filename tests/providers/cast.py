@@ -360,6 +360,7 @@ EMPTY_RESPONSE_ACTIONS = {("vercel", action) for action in ("rollback", "promote
 
 
 def _preference_key(case: ActionCase) -> tuple[bool, ...]:
+    """Sort key that puts the simplest cases first: observable, with a response body, one request and no setup."""
     return (
         not case.observable,
         (case.slug, case.call.action) in EMPTY_RESPONSE_ACTIONS,

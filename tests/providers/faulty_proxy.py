@@ -103,6 +103,7 @@ class UpstreamResponse:
 
 
 def _drip_response(port: int, request: RawRequest, client_socket: socket.socket) -> None:
+    """Forward the request, then send the response one byte at a time, too slowly for it to finish."""
     response = UpstreamResponse(port, request)
     client_socket.sendall(
         f"HTTP/1.1 {response.status} OK\r\nContent-Length: {len(response.body) + 100}\r\n\r\n".encode()
@@ -113,6 +114,7 @@ def _drip_response(port: int, request: RawRequest, client_socket: socket.socket)
 
 
 def _truncate_response(port: int, request: RawRequest, client_socket: socket.socket) -> None:
+    """Forward the request, then send half of the response body and close the connection."""
     response = UpstreamResponse(port, request)
     response.send(client_socket, response.body[: len(response.body) // 2], content_length=str(len(response.body) + 1))
     client_socket.close()

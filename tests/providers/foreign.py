@@ -144,6 +144,7 @@ class ForeignProvider(Provider):
 
 
 def _read(access: ConnectionConfig, path: str) -> Any:
+    """GET a path from the fake server; raise a provider error for a 5xx response."""
     response = API.read(access, path)
     if response.status >= 500:
         raise API.build_read_error(access, response, "The figure")
@@ -167,6 +168,7 @@ class FakeVendor:
     requested_paths: list[str] = field(default_factory=list)
 
     def respond(self, request: RecordedRequest, connection: socket.socket) -> None:
+        """Record a restore for any POST; otherwise return the state for the path, or the health for any other path."""
         self.requested_paths.append(request.target)
         if request.method == "POST":
             self.restored = request.json()["point"]

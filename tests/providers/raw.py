@@ -64,6 +64,7 @@ class RawServer:
                 self.respond(request, connection)
 
     def _read_request(self, connection: socket.socket) -> RawRequest | None:
+        """Read one HTTP request; return None if the client closes the connection or starts a TLS handshake."""
         buffer = b""
         while b"\r\n\r\n" not in buffer:
             if not (chunk := connection.recv(65536)):
@@ -125,6 +126,7 @@ def respond_with_bytes(data: bytes) -> Responder:
 
 def reset_connection(request: RawRequest, connection: socket.socket) -> None:
     """Close the connection with a TCP reset."""
+    # SO_LINGER on with a zero timeout makes close() send RST.
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
 

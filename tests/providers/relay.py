@@ -69,6 +69,7 @@ class Relay:
 
     def _rewrite_startup_packet(self, packet: bytes) -> bytes:
         """Route a startup packet with `neon_timestamp` to the `past` database and strip that option."""
+        # After the 4-byte length and 4-byte protocol version come NUL-terminated names and values.
         fields = packet[8:].split(b"\0")
         params = dict(zip(fields[::2], fields[1::2], strict=False))
         if params.get(b"options", b"").startswith(b"neon_timestamp:"):
@@ -82,6 +83,8 @@ class Relay:
         """Relay both directions in one thread, because a TLS socket is not thread-safe."""
         with client, upstream:
             while True:
+                # Only a TLS socket has pending(), for decrypted bytes that select() cannot see; int() gives 0
+                # otherwise.
                 pending_bytes = getattr(client, "pending", int)()
                 ready = [client] if pending_bytes else select.select([client, upstream], [], [])[0]
                 for side in ready:
@@ -104,6 +107,10 @@ class Relay:
         return socket.create_connection((self.upstream_host, self.upstream_port))
 
     def _relay_requests(self, client: socket.socket, upstream: socket.socket) -> None:
+        """Forward client data.
+
+        At `cut_at`, start dropping responses, and drop the request too unless `deliver` is set.
+        """
         with contextlib.suppress(OSError), upstream:
             while data := client.recv(65536):
                 if self.cut_at and self.cut_at in data and not self._consume_skip():
@@ -114,10 +121,12 @@ class Relay:
             upstream.shutdown(socket.SHUT_RDWR)
 
     def _consume_skip(self) -> bool:
+        """Use up one of the `cut_at` matches to let through; return False if none were left."""
         self.skip -= 1
         return self.skip >= 0
 
     def _relay_responses(self, client: socket.socket, upstream: socket.socket) -> None:
+        """Forward server data until the cut, then discard it (with `hold`) or reset the client connection."""
         with contextlib.suppress(OSError), client:
             while data := upstream.recv(65536):
                 if self.swallowing.is_set() and self.hold:

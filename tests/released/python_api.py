@@ -38,6 +38,7 @@ def describe_python_api() -> dict[str, dict[str, Any]]:
 
 
 def _public_names(module: ModuleType) -> list[str]:
+    """Return the module's `__all__`, or else the public names that its own source defines."""
     if hasattr(module, "__all__"):
         return list(module.__all__)
     source = inspect.getsource(module)
@@ -116,6 +117,7 @@ def check_object(name: str, description: dict[str, Any], value: Any) -> Iterator
 
 
 def _check_parameters(function: str, old: list[Any], new: list[Any]) -> Iterator[str]:
+    """Yield the breaking changes between two lists of (name, kind, is required) parameters."""
     new_kinds = {name: kind for name, kind, _ in new}
     old_positional, new_positional = ([name for name, kind, _ in side if kind in POSITIONAL] for side in (old, new))
     for name, kind, _ in old:
@@ -127,6 +129,7 @@ def _check_parameters(function: str, old: list[Any], new: list[Any]) -> Iterator
             is_accepted = new_kinds.get(name) in ("POSITIONAL_OR_KEYWORD", "KEYWORD_ONLY")
         if not is_accepted:
             yield f"{function} no longer accepts {name}"
+        # The slice holds the new parameter at the old position, or nothing if there are now fewer.
         elif kind == "POSITIONAL_OR_KEYWORD" and name not in new_positional[old_positional.index(name) :][:1]:
             yield f"{function} no longer accepts {name} at position {old_positional.index(name) + 1}"
     old_required = {name for name, _, is_required in old if is_required}

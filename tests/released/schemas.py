@@ -31,6 +31,7 @@ class SchemaComparison:
         return self._compare("output", old, new, path)
 
     def _compare(self, direction: Literal["input", "output"], old: Schema, new: Schema, path: str) -> list[str]:
+        """Return the breaking changes, comparing each union variant with its closest counterpart."""
         old_variants, new_variants = _variants(old, self._old_document), _variants(new, self._new_document)
         key = (direction, *(repr(sorted(map(repr, variants))) for variants in (old_variants, new_variants)))
         if key in self._in_progress:
@@ -47,6 +48,7 @@ class SchemaComparison:
             self._in_progress.discard(key)
 
     def _compare_input(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        """Yield the ways in which one `new` variant rejects input that the `old` variant accepted."""
         if "type" in new and not _is_subtype(old.get("type"), new["type"]):
             yield f"{path} was {old.get('type', 'any type')} and is {new['type']}"
             return
@@ -66,6 +68,7 @@ class SchemaComparison:
         yield from self._compare_input_children(old, new, path)
 
     def _compare_input_children(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        """Yield the breaking input changes in properties, array items and additional properties."""
         for name, field in old.get("properties", {}).items():
             if name in new.get("properties", {}):
                 yield from self.input_changes(field, new["properties"][name], f"{path}.{name}")
@@ -85,6 +88,7 @@ class SchemaComparison:
             yield from self.input_changes(old_extra if isinstance(old_extra, dict) else {}, new_extra, f"{path}.*")
 
     def _compare_output(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        """Yield the guarantees of the `old` output variant that `new` no longer makes."""
         if "type" in old and not _is_subtype(new.get("type"), old["type"]):
             yield f"{path} was {old['type']} and is {new.get('type', 'any type')}"
             return
@@ -141,6 +145,7 @@ def _only_adds_prefixes(old_pattern: str, new_pattern: str) -> bool:
 
 
 def _enum_changes(old: Schema, new: Schema, path: str) -> list[str]:
+    """Return the values that `old` accepted and the `enum` or `const` of `new` rejects."""
     old_values, new_values = ([schema["const"]] if "const" in schema else schema.get("enum") for schema in (old, new))
     if new_values is None:
         return []

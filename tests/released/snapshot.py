@@ -95,6 +95,7 @@ def describe_routes() -> list[str]:
 
 
 def _strip_parameters(route: str) -> str:
+    """Replace Django (`<int:pk>`) and OpenAPI (`{id}`) path parameters with `<>`."""
     return re.sub(r"<[^>]*>|{\w+}", "<>", route)
 
 
@@ -108,6 +109,7 @@ def _iter_deprecated_routes(routes: set[tuple[str, str]]) -> Iterator[tuple[str,
 
 
 def _walk_urls(resolver: Any, prefix: str = "/", namespace: str = "") -> Iterator[tuple[str, str]]:
+    """Yield (route, namespaced name) for the URL patterns under `resolver`, recursively."""
     for pattern in resolver.url_patterns:
         route = prefix + str(pattern.pattern)
         if hasattr(pattern, "url_patterns"):

@@ -25,6 +25,7 @@ SAMPLE_ID = str(uuid4())
 
 
 def fill_parameters(template: str) -> str:
+    """Fill a URL template: 1 for `{position}` and `{number}`, and a UUID for any other parameter."""
     return re.sub(r"\{\w+\}", SAMPLE_ID, re.sub(r"\{(position|number)\}", "1", template))
 
 
@@ -58,6 +59,7 @@ def test_idempotency_key_is_shared_by_both_paths(ada: Person) -> None:
     client.put("/api/v1/on-call/primary", {"people": [str(ada.pk)]}, "application/json")
     starts_at = timezone.now() + timedelta(days=1)
     body = {"person": str(ada.pk), "starts_at": starts_at, "ends_at": starts_at + timedelta(days=1)}
+    # "covers" is the deprecated name of "overrides".
     old, new = (
         client.post(f"/api/v1/on-call/primary/{name}", body, "application/json", headers={"Idempotency-Key": "key"})
         for name in ("covers", "overrides")
@@ -77,6 +79,7 @@ def test_every_deprecated_page_leads_to_a_standard_route() -> None:
     for path in PAGE_PATHS:
         new_url = fill_parameters(path.new)
         assert TO_STANDARD.rewrite(fill_parameters(path.old)) == new_url
+        # The new URL is not rewritten any further.
         assert TO_STANDARD.rewrite(new_url) is None
         assert resolve(new_url)
 

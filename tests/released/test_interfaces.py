@@ -41,6 +41,7 @@ def _strip_parameter_names(path: str) -> str:
 
 
 def _operation_changes(comparison: SchemaComparison, old: Any, new: Any, label: str) -> Iterator[str]:
+    """Yield the breaking changes between two versions of an OpenAPI operation, each prefixed with `label`."""
     # Generated clients name their methods after the operationId, which is the view function's name.
     if new["operationId"] != old["operationId"]:
         yield f"{label} has operationId {new['operationId']}, was {old['operationId']}"
@@ -76,6 +77,7 @@ def _newly_required(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
 
 
 def _body_changes(compare: Callable[..., list[str]], old: Any, new: Any, label: str) -> Iterator[str]:
+    """Yield the breaking changes in a request or response body, using `compare` on each media type's schema."""
     new_content = new.get("content", {})
     for media_type, body in old.get("content", {}).items():
         if media_type in new_content:
@@ -89,6 +91,7 @@ def test_commands_accept_their_released_arguments(release: Release) -> None:
 
 
 def _command_changes(old_commands: dict[str, Any], new_commands: dict[str, Any]) -> Iterator[str]:
+    """Yield the commands and arguments that were removed, narrowed or made required."""
     for command, old_arguments in old_commands.items():
         if command not in new_commands:
             yield f"{command} was removed"

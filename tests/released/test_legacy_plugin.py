@@ -27,6 +27,7 @@ def test_every_alias_resolves(module):
 
 
 def test_old_fields_can_be_set_read_and_replaced():
+    # `under_way` is the old name of `in_progress`.
     observation = base.Observation(base.Seen.OTHER, "Deploying.", under_way=True)
     assert (observation.in_progress, observation.under_way) == (True, True)
     assert dataclasses.replace(observation, under_way=False).in_progress is False
@@ -47,6 +48,7 @@ def test_old_method_name_reaches_the_portals_override():
             lines.append(line)
 
     attempt = base.Sending("key", "id", "marker", "reason", course=RecordedProgress())
+    # `course` and `tell` are the old names of the progress object and its `report` method.
     attempt.course.tell("50%")
     assert lines == ["50%"]
 
@@ -54,6 +56,7 @@ def test_old_method_name_reaches_the_portals_override():
 def test_portal_calls_an_override_with_the_old_name():
     class AcmeApi(calling.Api):
         def called(self, access):
+            """The old name of `get_display_name`."""
             return f"{super().called(access)} Cloud"
 
     client = AcmeApi("Acme", "https://acme.example", sign_in=lambda access: {})
@@ -61,6 +64,7 @@ def test_portal_calls_an_override_with_the_old_name():
 
 
 def test_provider_methods_with_old_names_are_called():
+    # `what_stays` is the old name of `list_lasting_effects_for`, and `say` of `post_message`.
     class Acme(base.Provider):
         check = observe = apply = None
 

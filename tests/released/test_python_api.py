@@ -24,6 +24,7 @@ def test_entry_point_group_is_unchanged() -> None:
 
 
 def test_re_exports_pass_and_missing_names_fail() -> None:
+    # ABC is only imported by this module, which counts as a re-export.
     changes = check_python_api({f"{__name__}:ABC": {}, f"{__name__}:Missing": {}, "apps.missing:Name": {}})
     assert [change.split()[0] for change in changes] == [f"{__name__}:Missing", "apps.missing:Name"]
 

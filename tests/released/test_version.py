@@ -11,6 +11,7 @@ from tests.released.conftest import Release
 
 def test_version_is_raised_when_migrations_change(release: Release) -> None:
     released_version = Version(release.load("release.json")["version"])
+    # The symmetric difference of the (name, checksum) pairs holds every added, removed or edited migration.
     differences = release.load("migrations.json").items() ^ snapshot.describe_migrations().items()
     changed_migrations = sorted({name for name, _ in differences})
     assert Version(VERSION) >= released_version

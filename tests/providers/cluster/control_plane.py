@@ -114,6 +114,7 @@ class Cluster:
         self.stack.close()
 
     def _start(self, port: int) -> None:
+        """Start etcd, then the API server on `port`, and the controllers once the API server is ready."""
         client_port, peer_port = find_free_port(), find_free_port()
         etcd_url, peer_url = f"http://127.0.0.1:{client_port}", f"http://127.0.0.1:{peer_port}"
         self._spawn(

@@ -38,6 +38,7 @@ class Kubelet:
                         self._report_status(event["object"])
 
     def _report_status(self, pod: dict[str, Any]) -> None:
+        """Set a new pod's status: ready, unless one of its images is listed in `broken`."""
         if pod.get("status", {}).get("containerStatuses") or pod["metadata"].get("deletionTimestamp"):
             return
         failures = {container["image"]: self.broken.get(container["image"]) for container in pod["spec"]["containers"]}
@@ -59,6 +60,7 @@ class Kubelet:
 
 
 def _build_container_status(name: str, image: str, failure: tuple[str, str] | None) -> dict[str, Any]:
+    """Return a running container's status, or a waiting one if `failure` gives a (reason, message)."""
     started = {"startedAt": "2026-01-01T00:00:00Z"}
     state = {"waiting": {"reason": failure[0], "message": failure[1]}} if failure else {"running": started}
     return {"name": name, "image": image, "imageID": "", "ready": not failure, "restartCount": 0, "state": state}

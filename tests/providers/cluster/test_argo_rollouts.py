@@ -50,6 +50,7 @@ class FakeRolloutController:
             path = f"/apis/apps/v1/namespaces/{self.namespace}/deployments/{workload_ref['name']}"
             template_owner = self.cluster.request("GET", path)
         current_hash = self._ensure_replica_set(rollout, template_owner["spec"]["template"])
+        # At 100% the new revision becomes the stable one, so the canary weight (share % 100) drops to 0.
         stable_hash = current_hash if share == 100 else status["stableRS"]
         weights = {
             "canary": {"weight": share % 100, "podTemplateHash": current_hash},
@@ -121,6 +122,7 @@ def test_rollback_aborts_canary_and_restores_stable_template(shop: Shop, rollout
         ("2", "2.31.0"),
         ("1", "2.30.4"),
     ]
+    # settle() resolves the call at plan time; its notes are (level, text) pairs.
     rollback = shop.plan_call("rollback", deployment="1")
     notes = [text for _, text in shop.provider.settle(shop.access, rollback).notes]
     assert notes[1:] == ["This step aborts the in-progress rollout of revision 2."]

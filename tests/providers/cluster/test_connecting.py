@@ -46,6 +46,7 @@ def test_preflight_reports_access_and_revisions(shop: Shop) -> None:
 def test_token_discovers_workloads_with_public_url(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE)
     shop.kubectl("apply", "--filename=-", stdin=INGRESS_MANIFEST)
+    # places() lists the workloads that the token can see: name, connection settings, public URL and description.
     assert shop.provider.places(replace(shop.access, settings={})) == [
         DiscoveredResource(
             "web",

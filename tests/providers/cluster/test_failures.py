@@ -94,6 +94,7 @@ def is_policy_enforced(shop: Shop) -> bool:
 def test_recreated_workload_does_not_match_approved_plan(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     approved = shop.plan_call("rollback", deployment="1")
+    # After recreation, revision 1 is a different image from the one that was approved.
     shop.kubectl("delete", "deployment/web", "--wait", "--cascade=background")
     shop.deploy("registry.example/shop/web:9.0.0", BAD_IMAGE)
     outcome = shop.apply(approved)
@@ -117,6 +118,7 @@ def test_operator_owned_workload_warns_at_plan_time(shop: Shop) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     owner = {"apiVersion": "example.com/v1", "kind": "Shop", "name": "main", "uid": "1", "controller": True}
     shop.cluster.request("PATCH", shop.build_path(name="web"), {"metadata": {"ownerReferences": [owner]}}, MERGE_PATCH)
+    # settle() resolves the call at plan time; its notes are (level, text) pairs.
     notes = shop.provider.settle(shop.access, shop.build_call("rollback", "1")).notes
     assert notes[-1] == (
         "warning",

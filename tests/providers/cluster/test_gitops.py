@@ -72,7 +72,9 @@ def test_rollback_suspends_flux_reconciliation(shop: Shop) -> None:
     ],
 )
 def test_unreadable_argo_application_warns(shop: Shop, mark: tuple[str, str]) -> None:
+    """`mark` is a kubectl verb and the key=value that ties the workload to an Argo CD application."""
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     shop.kubectl(mark[0], "deployment/web", "--field-manager=argocd-controller", mark[1])
     notes = shop.provider.settle(shop.access, shop.build_call("rollback", "1")).notes
+    # Notes are (level, text) pairs.
     assert "may revert this step within seconds. Could not read the application's sync policy" in notes[-1][1]

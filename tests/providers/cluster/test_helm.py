@@ -67,6 +67,7 @@ def run_helm(shop: Shop, *args: str) -> str:
 
 
 def get_helm_history(shop: Shop) -> list[tuple[Any, ...]]:
+    """Return (revision, status, description) for each entry in `helm history`."""
     rows = json.loads(run_helm(shop, "history", "shop", "--output=json"))
     return [(row["revision"], row["status"], row["description"]) for row in rows]
 
@@ -93,6 +94,7 @@ def test_rollback_restores_whole_release_and_helm_history(helm_shop: Shop) -> No
     # Helm can still upgrade from the history that the portal wrote.
     run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1,banner=Sorry")
     assert get_helm_history(shop)[-1] == (4, "deployed", "Upgrade complete")
+    # Each entry is (revision, version, later revisions with the same content).
     deployments = shop.provider.deployments(shop.access).deployments
     assert [(deployment.reference, deployment.version, deployment.aliases) for deployment in deployments] == [
         ("4", "2.31.1", ()),

@@ -88,6 +88,7 @@ def test_keep_policy_is_read_from_the_live_object(helm_shop: Shop, tool: str) ->
         run_helm(helm_shop, "rollback", "shop", "1")
     else:
         assert helm_shop.apply(helm_shop.plan_call("rollback", deployment="1")).kind is OutcomeKind.SUCCEEDED
+    # "web" belongs to revision 1. Of the claims, only those whose live object has the keep policy survive.
     assert list_object_names(helm_shop) == {"web", "kept-live", "kept-in-chart"}
 
 
@@ -98,8 +99,10 @@ def test_plan_lists_deletions_and_approvers_must_accept_the_claim(scenario: Scen
     plan = json.loads(bytes(rollback.plan.canonical))
     claim = f"PersistentVolumeClaim {helm_shop.namespace}/uploads"
     assert plan["steps"][0]["parameters"].get("deletes") == [f"ConfigMap {helm_shop.namespace}/banner", claim]
+    # The claim is the plan's only loss. "stays" lists the effects that the rollback does not undo.
     assert [claim in loss for loss in plan["losses"]] == [True]
     assert plan["stays"] == list(helm_adapter.ROLLBACK_HANDLER.lasting_effects)
+    # An approval that does not accept the loss is rejected.
     with pytest.raises(InvalidInputError):
         rollbacks.vote(
             rollback, by=scenario.ava, decision="approve", plan_hash=rollback.plan_hash, confirm=plan["confirm"]
@@ -122,6 +125,7 @@ def test_keep_policy_changes_after_approval_never_add_a_deletion(helm_shop: Shop
 def test_plan_stored_by_an_earlier_version_deletes_nothing(helm_shop: Shop) -> None:
     upgrade_with(helm_shop, CLAIM % ("uploads", ""))
     call = helm_shop.plan_call("rollback", deployment="1")
+    # Earlier versions stored only these parameters, with no "deletes" list.
     stored_call = replace(call, parameters={name: call.parameters[name] for name in ("deployment", "template")})
 
     assert helm_shop.apply(stored_call).kind is OutcomeKind.SUCCEEDED

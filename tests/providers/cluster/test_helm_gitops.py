@@ -21,10 +21,12 @@ FLUX_API = "helm.toolkit.fluxcd.io/v2"
 
 @pytest.fixture(scope="session")
 def flux(cluster: Cluster) -> None:
+    """Install Flux's HelmRelease CRD."""
     cluster.install_crd("helmreleases", "HelmRelease", FLUX_API)
 
 
 def label_for_flux(shop: Shop, namespace: str) -> None:
+    """Label the workload as managed by the Flux HelmRelease "shop" in `namespace`."""
     labels = ("helm.toolkit.fluxcd.io/name=shop", f"helm.toolkit.fluxcd.io/namespace={namespace}")
     shop.kubectl("label", "deployment/web", *labels)
 
@@ -39,6 +41,7 @@ def create_helm_release(shop: Shop, namespace: str, **spec: Any) -> str:
 
 
 def warnings_about(shop: Shop, name: str, action: str, revision: str) -> list[str]:
+    """Return the plan-time warnings for the action that mention `name`."""
     findings = shop.provider.settle(shop.access, shop.build_call(action, revision)).notes
     return [text for level, text in findings if level == "warning" and name in text]
 
@@ -68,6 +71,7 @@ def test_rollback_is_not_done_while_flux_is_active(helm_shop: Shop, flux: None) 
     assert helm_shop.provider.observe(helm_shop.access, call).seen is ObservedState.OTHER
     assert helm_shop.apply(call).kind is OutcomeKind.SUCCEEDED
     assert helm_shop.cluster.request("GET", path)["spec"]["suspend"] is True
+    # No new Helm revision was written.
     assert len(get_helm_history(helm_shop)) == 2
 
 

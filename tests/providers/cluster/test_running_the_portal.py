@@ -51,6 +51,7 @@ def test_documented_manifests_apply_and_create_pods(cluster: Cluster, kustomize_
         assert "DATABASE_OWNER_URL" not in str(portal)
         for container in (portal, prepare):
             for source in container["envFrom"]:
+                # Each source has one key, naming a ConfigMap or Secret that must exist.
                 ((kind, reference),) = source.items()
                 plural = {"configMapRef": "configmaps", "secretRef": "secrets"}[kind]
                 cluster.request("GET", f"/api/v1/namespaces/{NAMESPACE}/{plural}/{reference['name']}")  # raises on 404

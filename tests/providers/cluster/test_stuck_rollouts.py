@@ -46,6 +46,7 @@ PLAYBOOK = (
 
 @pytest.fixture(autouse=True)
 def _broken_images(shop: Shop) -> Iterator[None]:
+    """Make pods of the CRASHING image crash-loop, and pods of the STARTING image stay in ContainerCreating."""
     shop.kubelet.broken[CRASHING] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
     shop.kubelet.broken[STARTING] = ("ContainerCreating", "")
     yield
@@ -214,6 +215,7 @@ def test_aborted_argo_rollout_is_rolled_back(scenario: Scenario, shop: Shop, ser
 def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop: Shop, serve: Serve) -> None:
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     good = connect(scenario, shop, serve)
+    # With no rollout in progress, the live release is not a valid target.
     with pytest.raises(InvalidInputError) as exc_info:
         scenario.propose(PLAYBOOK, target=good)
     assert exc_info.value.extra["field"] == "target"

@@ -129,6 +129,7 @@ def find_violations(
     )
     if request_body and (body := definition.get("body")):
         yield from (f"{name}: sent {violation}" for violation in _check_value(body, parse_body(request_body), ""))
+    # "answers" maps each documented success status to the shape of its response body.
     if status < 300 and str(status) not in definition["answers"]:
         yield f"{name} does not return {status}"
     elif status < 300 and response_body.strip() and (shape := definition["answers"][str(status)]):
@@ -163,6 +164,7 @@ def _compile_path_pattern(name: str) -> re.Pattern[str]:
 
 
 def _check_value(shape: Shape, value: Any, path: str) -> Iterator[str]:
+    """Yield the ways in which `value` does not match `shape`. A trailing "?" marks a nullable type."""
     if shape == "any" or (isinstance(shape, str) and shape.endswith("?") and value is None):
         return
     if isinstance(shape, list):
@@ -177,6 +179,10 @@ def _check_value(shape: Shape, value: Any, path: str) -> Iterator[str]:
 
 
 def _check_object(shape: Mapping[str, Shape], value: Any, path: str) -> Iterator[str]:
+    """Yield unknown, invalid and missing fields.
+
+    In `shape`, "name!" is required, "*" is any key and "?" allows null.
+    """
     if value is None and "?" in shape:
         return
     if not isinstance(value, dict):

@@ -153,6 +153,7 @@ def _exercise_adapter(slug: str, simulators: Simulators) -> list[Exchange]:
 
 
 def _get_body_schema(content: Mapping[str, Any]) -> Any:
+    """Return the schema of the first JSON or form media type, or an empty schema."""
     return next(
         (
             media.get("schema", {})
@@ -164,6 +165,7 @@ def _get_body_schema(content: Mapping[str, Any]) -> Any:
 
 
 def _resolve_ref(spec: Any, value: Any) -> Any:
+    """Follow local `$ref` JSON pointers until the value is not a reference."""
     while isinstance(value, dict) and "$ref" in value:
         node = spec
         for part in unquote(value["$ref"]).removeprefix("#/").split("/"):
@@ -236,6 +238,7 @@ def _build_shape(spec: Any, schema: Any, value: Any, depth: int) -> Shape:
 
 
 def _build_object_shape(spec: Any, schema: Any, value: Any, depth: int) -> dict[str, Shape]:
+    """Return the shapes of the present or required fields. "!" marks required fields, and "*" any other key."""
     present = value if isinstance(value, dict) else {}
     required = set(schema.get("required", []))
     fields = {

@@ -27,6 +27,7 @@ def api(simulators: Simulators) -> CachetClient:
 
 
 def test_incident_is_created_with_components(api: CachetClient) -> None:
+    # Cachet uses numeric statuses: for components, 3 is a partial and 4 a major outage.
     components = [{"id": 1, "status": 3}, {"id": 2, "status": 4}]
     response = api("POST", "/incidents", {"name": "New", "message": "Wrong.", "status": 2, "components": components})
     assert response.status == 201
@@ -53,6 +54,7 @@ def test_update_sets_incident_status(api: CachetClient, simulators: Simulators) 
     assert [
         update["attributes"]["status"]["human"] for update in api("GET", "/incidents/1/updates").json()["data"]
     ] == ["Fixed"]
+    # The "look" action reports the page as a subscriber sees it, including the number of emails sent.
     assert simulators.run_action("cachet", "look", organisation="motion-mavericks")["mails"] == 1
 
 
@@ -113,6 +115,7 @@ def test_component_status_update_is_idempotent(api: CachetClient, simulators: Si
     attributes = api("PATCH", "/components/2", {"status": 6}).json()["data"]["attributes"]
     assert attributes["status"] == {"human": "Under maintenance", "value": 6}
     assert api("PUT", "/components/2", {"status": 6}).status == 200
+    # Only the first request changed anything. Component 9 does not exist.
     assert len(simulators.effects("cachet")) == 1
     assert api("PUT", "/components/9", {"status": 1}).status == 404
 

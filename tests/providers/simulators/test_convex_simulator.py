@@ -16,6 +16,7 @@ SNAPSHOT = "1772330400000000000"
 
 @pytest.fixture
 def world(simulators: Simulators) -> dict[str, Any]:
+    """The Convex simulator's description: its credentials and seeded organisations."""
     description: dict[str, Any] = simulators.describe()["convex"]
     return description
 
@@ -33,6 +34,7 @@ def run_query(
 
 
 def test_public_function_needs_no_authentication(simulators: Simulators) -> None:
+    # The seed has five users.
     response = run_query(simulators, "users:count")
     assert (response.status, response.json()) == (200, {"status": "success", "value": 5, "logLines": []})
     assert run_query(simulators, "users:count", args=[{}]).json()["value"] == 5, (
@@ -42,6 +44,7 @@ def test_public_function_needs_no_authentication(simulators: Simulators) -> None
 
 @pytest.mark.parametrize("status", [200, 560])
 def test_function_error_is_reported_in_body(status: int, simulators: Simulators) -> None:
+    """Convex reports a function error with HTTP 200 or its own 560; the body is the same either way."""
     simulators.update_settings("convex", failed_status=status)
     simulators.run_action("convex", "break", organisation="derrimut", function="users:count")
     response = run_query(simulators, "users:count")
@@ -70,6 +73,7 @@ def test_each_key_has_its_own_deployment(simulators: Simulators, world: dict[str
         ).json()["value"]["commit"]
         for slug, organisation in world["organisations"].items()
     }
+    # The seed has four organisations, each deployed from a different commit.
     assert commits["derrimut"] == "d4415fb"
     assert len(set(commits.values())) == 4
 
@@ -78,8 +82,8 @@ def test_exports_run_one_at_a_time_and_produce_zip(simulators: Simulators, auth_
     base = simulators.get_url("convex")
     export_url = f"{base}/api/export/request/zip?includeStorage=false"
     assert send_request(export_url, "POST", headers=auth_headers).status == 200
-    busy = send_request(export_url, "POST", headers=auth_headers)
-    assert (busy.status, busy.json()["code"]) == (400, "ExportInProgress")
+    second_export = send_request(export_url, "POST", headers=auth_headers)
+    assert (second_export.status, second_export.json()["code"]) == (400, "ExportInProgress")
     status_function = "_system/cli/exports:getLatest"
     assert run_query(simulators, status_function, headers=auth_headers).json()["value"]["state"] == "in_progress"
     simulators.advance(30)
@@ -93,6 +97,7 @@ def test_exports_run_one_at_a_time_and_produce_zip(simulators: Simulators, auth_
 
 
 def upload_import(simulators: Simulators, headers: dict[str, str], content: bytes, mode: str = "replace") -> str:
+    """Upload `content` as a one-part ZIP import and return the import's ID."""
     base = f"{simulators.get_url('convex')}/api/import"
     token = send_request(f"{base}/start_upload", "POST", headers=headers).json()["uploadToken"]
     part = send_request(
@@ -115,6 +120,7 @@ def test_import_needs_confirmation_and_runs_asynchronously(
     assert state["state"] == "waiting_for_confirmation"
     assert simulators.effects("convex") == []
     assert send_request(f"{base}/api/perform_import", "POST", headers=auth_headers, data=import_args).status == 200
+    # An import can be confirmed only once.
     assert send_request(f"{base}/api/perform_import", "POST", headers=auth_headers, data=import_args).status == 400
     assert (
         run_query(simulators, "_system/cli/queryImport", import_args, auth_headers).json()["value"]["state"]["state"]

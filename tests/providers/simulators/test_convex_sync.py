@@ -36,12 +36,14 @@ class SyncClient:
         self.send(type="Connect", sessionId="s", connectionCount=0, lastCloseReason=None, clientTs=0)
 
     def send(self, **message: Any) -> None:
+        """Send a JSON message as one WebSocket text frame (0x81), masked, with a 16-bit length (marker 126)."""
         text = json.dumps(message).encode()
         self.socket.sendall(struct.pack("!BBH4x", 0x81, 0x80 | 126, len(text)) + text)  # masked with zeros
 
     def receive(self) -> dict[str, Any]:
         """Return the next message. As the real client requires, each transition must start where the last ended."""
         length = self.file.read(2)[1]
+        # A frame's second byte is its length; 126 means that a 16-bit length follows.
         if length == 126:
             (length,) = struct.unpack("!H", self.file.read(2))
         message: dict[str, Any] = json.loads(self.file.read(length))
@@ -55,6 +57,7 @@ class SyncClient:
         return self.receive()
 
     def subscribe(self, path: str, args: dict[str, Any] | None = None) -> Any:
+        """Subscribe to a query and return the modifications in the first response, which hold its initial result."""
         version = int(self.state["querySet"])
         query = {"type": "Add", "queryId": version, "udfPath": path, "args": [args or {}]}
         self.send(type="ModifyQuerySet", baseVersion=version, newVersion=version + 1, modifications=[query])
@@ -77,6 +80,7 @@ def sync_client(simulators: Simulators) -> Iterator[SyncClient]:
 def test_deploy_key_reads_snapshots_and_mutation_is_journalled(
     simulators: Simulators, sync_client: SyncClient, deploy_key: str
 ) -> None:
+    # The identity version goes from 0 to 1 once authentication succeeds.
     assert sync_client.authenticate(deploy_key)["endVersion"]["identity"] == 1
     (before,) = sync_client.subscribe(LATEST)
     assert before["value"]["state"] == "completed"
@@ -89,6 +93,7 @@ def test_deploy_key_reads_snapshots_and_mutation_is_journalled(
 
 def test_query_result_changes_are_pushed(simulators: Simulators, sync_client: SyncClient) -> None:
     (initial,) = sync_client.subscribe("users:count")
+    # The seed has five users.
     assert initial["value"] == 5
     simulators.run_action("convex", "write", organisation="derrimut", table="users", count=2)
     (update,) = sync_client.receive()["modifications"]

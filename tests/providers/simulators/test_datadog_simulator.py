@@ -36,6 +36,7 @@ def datadog(simulators: Simulators) -> Datadog:
 def test_points_are_milliseconds_and_numbers(datadog: Datadog) -> None:
     payload = datadog.query(HITS_QUERY).json()
     assert payload["status"] == "ok"
+    # The default query window is ten minutes. Each point is [time in milliseconds, value].
     assert payload["to_date"] - payload["from_date"] == 600_000
     (series,) = payload["series"]
     assert (series["interval"], series["metric"], series["aggr"]) == (60, "trace.http.request.hits", "sum")
@@ -47,6 +48,7 @@ def test_points_are_milliseconds_and_numbers(datadog: Datadog) -> None:
 def test_unknown_service_or_metric_returns_no_series(datadog: Datadog) -> None:
     assert datadog.query("sum:trace.http.request.hits{service:nobody}").json()["series"] == []
     assert datadog.query("avg:system.cpu.user{*}").json()["series"] == []
+    # For comparison: two known metrics give two series, and a malformed query is an error.
     assert len(datadog.query(f"{HITS_QUERY}, {HITS_QUERY.replace('hits', 'errors')}").json()["series"]) == 2
     assert datadog.query("avg:").status == 400
 

@@ -75,12 +75,14 @@ def test_hotfix_branch_is_created_from_annotated_tag(repository: Repository) -> 
 def test_history_is_listed_newest_first_and_paged(simulators: Simulators) -> None:
     paged_repo = build_client(simulators, per_page=2).get_repo(REPOSITORY_NAME)
     commits = list(paged_repo.get_commits())
+    # The seed has 15 commits; the newest is the live release, merged by pull request 47.
     assert [commits[0].sha[:7], len(commits)] == [LIVE, 15]
     assert commits[0].get_pulls()[0].number == 47
     assert {tag.name for tag in paged_repo.get_tags()} >= {"v2.30.4", "v2.31.0"}
 
 
 def test_two_commits_are_compared(repository: Repository) -> None:
+    # In the seed, main is four commits ahead of v2.30.4.
     comparison = repository.compare("v2.30.4", "main")
     assert (comparison.status, comparison.ahead_by, comparison.behind_by, comparison.total_commits) == (
         "ahead",
@@ -115,6 +117,7 @@ def test_earlier_tree_is_restored_by_pull_request(repository: Repository) -> Non
     with pytest.raises(GithubException) as exc_info:
         repository.create_pull("main", "rollback/to-v2.30.4", title="Again")
     assert "already exists" in exc_info.value.data["errors"][0]["message"]
+    # Merging fails unless `sha` is the pull request's head commit.
     with pytest.raises(GithubException) as merge_error:
         pull.merge(sha=head_sha)
     assert merge_error.value.status == 409
@@ -177,6 +180,7 @@ def test_invalid_dispatch_returns_422(
 
 def test_older_server_returns_204_or_rejects_return_run_details(repository: Repository, simulators: Simulators) -> None:
     nightly = repository.get_workflow("nightly.yml")
+    # With tells_run off, the server returns 204 instead of the new run.
     simulators.update_settings("github", tells_run=False)
     assert nightly.create_dispatch("main") is True
     simulators.update_settings("github", knows_return_run_details=False)
@@ -266,6 +270,7 @@ def test_issue_is_created_commented_on_and_closed(repository: Repository) -> Non
         "not_planned",
         True,
     )
+    # Only the two seeded issues remain open.
     assert [open_issue.number for open_issue in repository.get_issues(state="open")] == [12, 11]
     with pytest.raises(GithubException, match="Validation Failed"):
         repository.create_issue("Unknown assignee", assignee="nobody")

@@ -19,6 +19,7 @@ def test_semantic_patch_toggles_flag_and_bumps_version_once(launchdarkly: Launch
     assert before["on"] is True
     response = launchdarkly.patch_flag(FLAG, "turnFlagOff", comment="INC-1")
     assert response.json()["environments"]["production"]["on"] is False
+    # The flag is already off, so this patch succeeds without changing anything.
     assert launchdarkly.patch_flag(FLAG, "turnFlagOff").status == 200
     after = launchdarkly.get_production_config(FLAG)
     assert after["version"] == before["version"] + 1
@@ -49,6 +50,7 @@ def test_json_patch_toggles_flag(launchdarkly: LaunchDarkly) -> None:
 def test_json_patch_with_failing_test_changes_nothing(launchdarkly: LaunchDarkly) -> None:
     version = launchdarkly("GET", f"/flags/portal/{FLAG}").json()["_version"]
     turn_off = {"op": "replace", "path": "/environments/production/on", "value": False}
+    # A stale version conflicts and leaves the flag on; the current version turns it off.
     for expected_version, status in ((version - 1, 409), (version, 200)):
         patch = [{"op": "test", "path": "/_version", "value": expected_version}, turn_off]
         assert launchdarkly("PATCH", f"/flags/portal/{FLAG}", {"patch": patch}).status == status
@@ -153,6 +155,7 @@ def test_next_links_cover_all_flags(launchdarkly: LaunchDarkly) -> None:
         keys += [flag["key"] for flag in page["items"]]
         next_page = page["_links"].get("next")
         page = launchdarkly("GET", next_page["href"].removeprefix("/api/v2")).json() if next_page else None
+    # The seed has five flags, and none is listed twice.
     assert len(keys) == len(set(keys)) == 5
 
 

@@ -33,6 +33,7 @@ def test_project_is_found_by_slug_or_id_without_its_token(server: LighthouseClie
     by_slug = server("GET", "/v1/projects/slug:portal").json()
     assert by_slug == server("GET", f"/v1/projects/{PROJECT}").json()
     assert (by_slug["id"], by_slug["token"], by_slug["baseBranch"]) == (PROJECT, "", "main")
+    # There is one project for each of the four seeded organisations.
     assert len(server("GET", "/v1/projects").json()) == 4
     missing = server("GET", "/v1/projects/slug:nobody")
     assert (missing.status, missing.body) == (404, b"Not Found")
@@ -40,6 +41,7 @@ def test_project_is_found_by_slug_or_id_without_its_token(server: LighthouseClie
 
 def test_builds_are_listed_newest_first_and_filtered(server: LighthouseClient) -> None:
     builds = server.list_builds()
+    # The commits of the seeded releases v2.31.0 and v2.30.4.
     assert [build["hash"][:7] for build in builds][:2] == ["9c41e7d", "4be02aa"]
     assert builds[0]["runAt"] > builds[1]["runAt"]
     assert len(server.list_builds("limit=2")) == 2

@@ -120,12 +120,14 @@ def test_rate_limit_is_served_in_both_formats(linear: Linear, simulators: Simula
     assert get_error(response) == (status, "ratelimited")
     assert response.json()["errors"][0]["extensions"]["code"] == "RATELIMITED"
     assert response.headers["x-ratelimit-requests-remaining"] == "0"
+    # An epoch timestamp has 13 digits in milliseconds and 10 in seconds.
     assert len(response.headers["x-ratelimit-requests-reset"]) == (13 if unit == "ms" else 10)
     assert simulators.effects("linear") == []
 
 
 def test_syntax_plan_limit_and_permission_errors(linear: Linear, simulators: Simulators) -> None:
     assert get_error(linear("query {")) == (400, "graphql error")
+    # The two seeded issues already fill this limit.
     simulators.update_settings("linear", issue_limit=2)
     assert get_error(linear.create_issue()) == (200, "usage limit exceeded")
     simulators.update_settings("linear", rights="read")

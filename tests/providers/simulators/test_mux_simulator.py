@@ -77,6 +77,7 @@ def test_invalid_token_returns_401(credentials: str, simulators: Simulators) -> 
 def test_stream_status_depends_on_playback_id(playback_id: str, status: int, simulators: Simulators) -> None:
     response = send_request(f"{simulators.get_url('mux')}/{playback_id}.m3u8")
     assert response.status == status
+    # Only a successful response contains an HLS playlist.
     assert (response.body.startswith(b"#EXTM3U"), "authorization" in response.headers) == (status == 200, False)
 
 

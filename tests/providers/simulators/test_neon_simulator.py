@@ -39,6 +39,7 @@ def format_hour_ago() -> str:
 
 
 def build_restore_body(**overrides: str) -> dict[str, str]:
+    """Return a request body that restores main to an hour ago and preserves its current data as "main_before"."""
     return {
         "source_branch_id": MAIN,
         "source_timestamp": format_hour_ago(),
@@ -123,6 +124,7 @@ def test_point_in_time_branch_has_parent_and_timestamp(neon: Neon, simulators: S
     branch = neon.get_branch("look")
     assert (branch["parent_id"], branch["parent_timestamp"], branch["current_state"]) == (MAIN, timestamp, "ready")
     assert neon("DELETE", f"/branches/{branch['id']}").status == 200
+    # Deleting a branch that is already gone returns 204.
     assert neon("DELETE", f"/branches/{branch['id']}").status == 204
 
 
@@ -148,6 +150,7 @@ def test_finalising_snapshot_restore_swaps_branches(neon: Neon, simulators: Simu
     (endpoint,) = neon("GET", "/endpoints").json()["endpoints"]
     assert endpoint["branch_id"] == restored_id, "the endpoint moves to the restored branch"
     simulators.advance(5)
+    # A restore can be finalised only once.
     assert neon("POST", f"/branches/{restored_id}/finalize_restore", {}).status == 400
 
 

@@ -31,6 +31,7 @@ def test_duplicate_notes_are_not_deduplicated(pagerduty: PagerDuty, simulators: 
 def test_write_requires_known_from_email(pagerduty: PagerDuty) -> None:
     path = f"/incidents/{pagerduty.open_incident}/notes"
     response = pagerduty("POST", path, {"note": {"content": "x"}}, sender="mallory@example.com")
+    # 1008 is PagerDuty's error code for an unknown requester.
     assert (response.status, response.json()["error"]["code"]) == (400, 1008)
 
 
@@ -42,6 +43,7 @@ def test_status_update_accepts_flat_body(pagerduty: PagerDuty) -> None:
 
 def test_repeated_acknowledge_or_resolve_is_rejected(pagerduty: PagerDuty) -> None:
     path = f"/incidents/{pagerduty.open_incident}"
+    # PagerDuty's error codes for "already acknowledged" and "already resolved".
     for status, code in (("acknowledged", 1002), ("resolved", 1001)):
         body = {"incident": {"type": "incident_reference", "status": status}}
         assert pagerduty("PUT", path, body).json()["incident"]["status"] == status
@@ -72,6 +74,7 @@ def test_dedup_key_opens_new_incident_only_after_resolve(pagerduty: PagerDuty, s
         assert pagerduty.send_event(action, "inc-42").status == 202
         simulators.advance(1)
     incidents = pagerduty.list_incidents("incident_key=inc-42")
+    # Newest first: the last trigger opened a second incident.
     assert [incident["status"] for incident in incidents] == ["triggered", "resolved"]
 
 
@@ -92,21 +95,25 @@ def test_responder_request_requires_account_ability(pagerduty: PagerDuty, simula
     assert pagerduty("POST", path, {"message": "Help"}).status == 200
     simulators.update_settings("pagerduty", abilities=["teams"])
     response = pagerduty("POST", path, {"message": "Help"})
+    # 2014 is PagerDuty's error code for a missing account ability.
     assert (response.status, response.json()["error"]["code"]) == (402, 2014)
 
 
 def test_rate_limit_sets_reset_header_without_retry_after(pagerduty: PagerDuty, simulators: Simulators) -> None:
     simulators.inject_fault("status", slug="pagerduty", status=429)
     response = pagerduty("POST", f"/incidents/{pagerduty.open_incident}/notes", {"note": {"content": "x"}})
+    # 2020 is PagerDuty's error code for an exceeded rate limit.
     assert (response.status, response.json()["error"]["code"]) == (429, 2020)
     assert response.headers["ratelimit-reset"] == "30"
     assert "retry-after" not in response.headers
 
 
 def test_wrong_key_is_401_and_excessive_offset_is_400(pagerduty: PagerDuty) -> None:
+    # Offset plus limit must not exceed 10,000.
     assert pagerduty("GET", "/incidents?offset=9990&limit=100").status == 400
     pagerduty.key = "wrong"
     response = pagerduty("GET", "/services")
+    # 2006 is PagerDuty's error code for invalid credentials.
     assert (response.status, response.json()["error"]["code"]) == (401, 2006)
 
 

@@ -41,12 +41,14 @@ def test_documented_per_minute_activity_query(posthog: PostHog, simulators: Simu
     assert len(payload["results"]) == 30
     assert payload["is_cached"] is False
     assert all(len(row) == 3 for row in payload["results"])
+    # A query is a read even though it is a POST, so it is not in the write journal.
     assert simulators.journal("posthog") == []
 
 
 def test_placeholders_are_substituted_from_values(posthog: PostHog) -> None:
     hogql = "select countIf(event = {event}) from events where timestamp > now() - interval 300 second"
     assert posthog.query(hogql, values={"event": "$exception"}).json()["results"][0][0] > 0
+    # Without a value for the placeholder, the query is rejected in PostHog's error format.
     response = posthog.query(hogql)
     assert (response.status, set(response.json())) == (400, {"type", "code", "detail", "attr"})
     assert posthog.query("drop table events").status == 400
@@ -68,6 +70,7 @@ def test_flag_is_toggled_by_id(posthog: PostHog, simulators: Simulators) -> None
     path = f"{posthog.project}/feature_flags/{flag['id']}/"
     for _ in range(2):
         assert posthog(path, "PATCH", {"active": False}).json()["active"] is False
+    # The second PATCH changed nothing.
     assert len(simulators.effects("posthog")) == 1
     payload = send_request(
         f"{posthog.base}/flags/?v=2", "POST", data={"token": posthog.token, "distinct_id": "ada"}
@@ -94,6 +97,7 @@ def test_batch_accepts_plain_and_gzip_bodies(posthog: PostHog, simulators: Simul
         send_request(f"{posthog.base}/batch/", "POST", headers={"Content-Encoding": "gzip"}, body=compressed).status
         == 200
     )
+    # Two batches of two events.
     assert sum(effect["events"] for effect in simulators.effects("posthog")) == 4
     assert send_request(f"{posthog.base}/batch/", "POST", data={"api_key": "phc_wrong", "batch": []}).status == 401
 

@@ -34,6 +34,7 @@ def test_values_are_strings_and_no_data_is_empty_list(prometheus: Prometheus) ->
     query_result = prometheus.query(TOTAL_QUERY)
     assert query_result["resultType"] == "vector"
     (series,) = query_result["result"]
+    # A sample is [timestamp, value].
     assert isinstance(series["value"][1], str)
     assert series["metric"] == {}
     assert prometheus.query("sum(rate(nothing_total[5m]))")["result"] == []
@@ -60,6 +61,7 @@ def test_invalid_expression_returns_400(prometheus: Prometheus, text: str) -> No
 
 
 def test_unevaluable_query_returns_422(prometheus: Prometheus) -> None:
+    # Labels that do not match give an empty result, not an error; only the second query cannot be evaluated.
     text = "sum(http_requests_total) / sum by (le) (http_request_duration_seconds_bucket)"
     assert prometheus.query(text)["result"] == []
     text = 'sum by (job) (up) / rate({job="portal"}[5m])'
@@ -70,6 +72,7 @@ def test_range_query_returns_one_value_per_step(prometheus: Prometheus) -> None:
     (series,) = prometheus(f"/api/v1/query_range?query={quote(TOTAL_QUERY)}&start=100000&end=100300&step=60").json()[
         "data"
     ]["result"]
+    # 300 seconds at a 60-second step, including both ends. The request below asks for too many points.
     assert len(series["values"]) == 6
     assert prometheus("/api/v1/query_range?query=up&start=0&end=99999&step=1").status == 400
 
@@ -93,6 +96,7 @@ def test_series_targets_rules_and_alerts_are_served(prometheus: Prometheus, simu
     assert prometheus("/api/v1/series?match[]=" + quote("a{")).status == 400
     assert prometheus("/api/v1/metadata").json()["data"]["up"][0]["type"] == "gauge"
     assert prometheus("/api/v1/targets").json()["data"]["activeTargets"][0]["scrapeInterval"] == "15s"
+    # The simulated site starts with an elevated error rate; setting it to 0% clears the alert.
     assert prometheus("/api/v1/rules").json()["data"]["groups"][0]["rules"][0]["state"] == "firing"
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=5)
     assert prometheus("/api/v1/alerts").json()["data"] == {"alerts": []}

@@ -50,6 +50,7 @@ def test_batch_is_atomic_unless_validation_is_permissive(resend_simulator: Simul
     assert (exc_info.value.code, exc_info.value.error_type) == (422, "validation_error")
     assert resend_simulator.effects("resend") == []
     batch_result = resend.Batch.send(emails, {"batch_validation": "permissive"})
+    # One email is sent, and the invalid one is reported by its index.
     assert (len(batch_result["data"]), batch_result["errors"][0]["index"]) == (1, 1)
     assert len(resend.Batch.send([build_email(), build_email("bo@harbour.example")])["data"]) == 2
 

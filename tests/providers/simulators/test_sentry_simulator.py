@@ -42,6 +42,7 @@ def test_duplicate_deploys_are_not_deduplicated(sentry: Sentry) -> None:
         assert sentry(path, "POST", {"environment": "production", "name": "d1"}).status == 201
     # The unnamed deploy is seeded.
     assert [deploy["name"] for deploy in sentry(path).json()] == ["d1", "d1", None]
+    # The environment is required.
     assert sentry(path, "POST", {"name": "d1"}).status == 400
 
 
@@ -60,6 +61,7 @@ def test_latest_buckets_are_incomplete_and_times_are_milliseconds(sentry: Sentry
     assert [bucket["incomplete"] for bucket in values][-2:] == [True, True]
     assert not values[0]["incomplete"]
     assert values[1]["timestamp"] - values[0]["timestamp"] == 60_000
+    # The query is rejected without its dataset, yAxis and interval parameters.
     assert sentry(f"{ORGANISATION}/events-timeseries/?statsPeriod=10m").status == 400
 
 

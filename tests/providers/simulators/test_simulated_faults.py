@@ -35,6 +35,7 @@ def test_connection_reset_can_occur_before_or_after_effect(
     with pytest.raises(ConnectionResetError):
         vercel.rollback(PREVIOUS)
     assert count_effects(simulators) == effects
+    # No status was sent, and "ending" records the fault that ended the request.
     assert [(entry["status"], entry["ending"]) for entry in simulators.journal()] == [(None, kind)]
 
 
@@ -122,8 +123,10 @@ def test_429_fault_sets_provider_specific_retry_headers(vercel: Vercel, simulato
 def test_stale_reads_show_the_state_before_the_effect(vercel: Vercel, simulators: Simulators) -> None:
     simulators.update_settings("vercel", propagation_seconds=0)
     simulators.inject_fault("stale", slug="vercel", times=2)
+    # The project has three production aliases.
     assert vercel.list_live_deployments() == [LIVE] * 3  # no earlier state yet
     vercel.rollback(PREVIOUS)
+    # The two stale reads do not show the rollback's alias job yet; the third read does.
     assert [vercel.get_alias_job() is None for _ in range(3)] == [True, True, False]
     assert vercel.list_live_deployments() == [PREVIOUS] * 3
 
@@ -131,6 +134,7 @@ def test_stale_reads_show_the_state_before_the_effect(vercel: Vercel, simulators
 def test_flapping_reads_alternate(vercel: Vercel, simulators: Simulators) -> None:
     simulators.inject_fault("stale", slug="vercel", times=4, flapping=True)
     vercel.rollback(PREVIOUS)
+    # True is a stale read, which lacks the rollback's alias job. The fault ends after four reads.
     assert [vercel.get_alias_job() is None for _ in range(5)] == [True, False, True, False, False]
 
 
@@ -153,6 +157,7 @@ def test_unknown_fault_kind_raises(simulators: Simulators) -> None:
 
 
 def test_marked_fault_affects_one_customer_and_is_removed_separately(simulators: Simulators) -> None:
+    """A fault's `mark` limits it to one customer. The "join" action adds a customer to a simulator."""
     for slug in ("acmeaa", "acmeab"):
         for provider in ("vercel", "launchdarkly", "slack", "pagerduty", "http", "site"):
             simulators.run_action(provider, "join", organisation=slug, versions=["v1", "v2"], flags={"release": True})

@@ -47,6 +47,7 @@ def test_state_and_journal_survive_a_crash(tmp_path: Path) -> None:
         assert restarted_client.get_alias_job()["toDeploymentId"] == PREVIOUS
         assert simulators.describe()["vercel"]["objects"]["deployments"][0]["promoted_at"] == promoted_at
         simulators.advance(8)
+        # All three production aliases have finished switching.
         assert restarted_client.list_live_deployments() == [PREVIOUS] * 3
 
 

@@ -15,6 +15,7 @@ def _no_slowness(simulators: Simulators) -> None:
 
 
 def roll_back(simulators: Simulators) -> None:
+    """Roll back to the previous deployment and let all the aliases switch."""
     assert Vercel(simulators).rollback(PREVIOUS).status == 201
     simulators.advance(8)
 
@@ -35,6 +36,7 @@ def test_broken_release_is_live_initially(simulators: Simulators) -> None:
     assert (health.status, health.json()["version"]) == (500, "v2.31.0")
     assert health.headers["x-deployment-id"] == "dpl_7Qm2xVtR"
     assert visit_site(simulators, "/share/errors").json()["error_rate"] == 0.34
+    # Of the five smoke test paths, only /share/demo fails.
     assert [visit_site(simulators, path).status for path in SMOKE_PATHS] == [200, 200, 200, 500, 200]
 
 
