@@ -71,6 +71,7 @@ def test_unsupported_fields_are_written_to_issue_body(
 def test_status_names_of_other_trackers_are_mapped(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:
+    # Issue 12 is open, which is what "In Progress" maps to.
     assert hub.observe(access, set_status_call("In Progress")).seen is ObservedState.DESIRED
     assert hub.observe(access, set_status_call("Done")).identity == {"status": "open"}
     apply_successfully(hub, access, set_status_call("Won’t do"), attempt_context)
@@ -118,6 +119,7 @@ def test_issue_reference_must_belong_to_this_repository(hub: Provider, access: C
         ObservedState.UNREADABLE,
         True,
     )
+    # Number 47 is a pull request, not an issue.
     assert "pull request" in hub.observe(access, set_status_call("open", "47")).summary
 
 

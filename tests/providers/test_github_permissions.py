@@ -31,6 +31,7 @@ def parse_rate_limit(status: int, body: bytes = b"{}", **headers: str) -> float 
 
 
 def test_primary_and_secondary_rate_limits_differ_from_forbidden() -> None:
+    """Retry-After wins, then the reset time, then a 60-second default; other errors are not rate limits (None)."""
     reset = str(int(time.time()) + 30)
     assert parse_rate_limit(403, retry_after="17") == 17
     assert parse_rate_limit(429, retry_after="17", x_ratelimit_remaining="0", x_ratelimit_reset=reset) == 17
@@ -95,6 +96,7 @@ def test_preflight_reports_token_type_expiry_and_scopes(
         {"warning"},
         {"warning"},
     )
+    # A classic, read-only token without an expiry date.
     simulators.update_settings("github", expires_in_days=None, signs_in_with="classic", rights="read")
     findings = hub.check(access)
     assert (get_finding_levels(findings, "expiry"), get_finding_levels(findings, "scopes")) == (set(), {"error"})

@@ -43,6 +43,7 @@ def test_revert_is_opened_found_and_merged_by_original_number(
     main_tree = repository["trees"][repository["commits"][repository["refs"]["heads/main"]]["tree"]]
     assert "v2.31.0" not in main_tree
     assert hub.verify(access, merge, attempt_context).proof is VerificationStatus.SATISFIED
+    # The revert is found by the original pull request's number, whatever the marker.
     assert hub.observe(access, REVERT, replace(attempt_context, marker="another")).seen is ObservedState.DESIRED
 
 
@@ -151,6 +152,7 @@ def test_merge_method_is_one_the_branch_rules_allow() -> None:
         merge_queue.choose_merge_method(rules)
         for rules in ([], [linear_rule], [methods_rule], [linear_rule, methods_rule])
     ]
+    # Linear history rules out merge commits; the method must also be in the allowed list, if there is one.
     assert methods == ["merge", "squash", "merge", "rebase"]
 
 
@@ -189,6 +191,7 @@ def test_concurrent_push_during_merge_is_retried_later(
     assert hub.apply(build_access(server), call, attempt_context).kind is OutcomeKind.RETRY_LATER
     body = server.requests[-1].json()
     assert (body["sha"], body["merge_method"]) == ("a" * 40, "squash")
+    # The reason is escaped, so that "fixes #482" cannot close an issue.
     assert body["commit_message"] == escape_code_host_text(attempt_context.reason)
 
 

@@ -80,12 +80,14 @@ def test_lost_dispatch_response_is_resolved_once_run_is_listed(
     assert hub.action("dispatch_workflow").settle_seconds > 5, "the settle time must cover the listing delay"
     simulators.advance(6)
     assert hub.observe(access, RELEASE, attempt_context).in_progress
+    # A step with another marker does not see this run as its own.
     assert hub.observe(access, RELEASE, replace(attempt_context, marker="rp-other")).identity == {"run": "absent"}
 
 
 def test_workflow_without_marker_support_is_not_dispatched(
     hub: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # nightly.yml cannot carry the step's marker, so only `dispatch_unmarked` may start it.
     call = ActionCall("dispatch_workflow", {"workflow": "nightly.yml"})
     outcome = hub.apply(access, call, attempt_context)
     assert (outcome.kind, "run-name" in outcome.message) == (OutcomeKind.REJECTED, True)
@@ -107,6 +109,7 @@ def test_dispatch_response_is_accepted_with_or_without_run_id(
     simulators: Simulators,
     returns_run_id: bool,
 ) -> None:
+    # Whether GitHub's dispatch response includes the run ID.
     simulators.update_settings("github", tells_run=returns_run_id)
     assert ("run" in apply_successfully(hub, access, RELEASE, attempt_context).evidence) is returns_run_id
     assert hub.observe(access, RELEASE, attempt_context).in_progress
@@ -170,6 +173,7 @@ def test_two_new_unmarked_runs_cannot_be_attributed(
         ObservedState.UNREADABLE,
         True,
     )
+    # The second dispatch is still identifiable, because only one run is newer than it.
     assert hub.observe(access, NIGHTLY, replace(second_attempt, idempotency_key="two")).in_progress
 
 
@@ -226,6 +230,7 @@ def test_two_freezes_of_one_branch_are_lifted_together(
     lift = ActionCall("lift_freeze", {})
     apply_successfully(hub, access, lift, attempt_context)
     assert hub.observe(access, lift).seen is ObservedState.DESIRED
+    # One delete request per ruleset.
     assert len(simulators.journal("github")) == 2
 
 
@@ -248,6 +253,7 @@ def test_disabled_freeze_ruleset_is_reenabled(
 
 def test_lifting_already_deleted_freeze_succeeds(hub: Provider, serve: Serve, attempt_context: AttemptContext) -> None:
     ruleset = {"id": 5, "name": "Freeze of main by Rollback Portal", "enforcement": "active"}
+    # The ruleset is listed, but the stub has no route for deleting it.
     server = serve(respond_by_route({"GET /repos/acme/portal/rulesets": respond_with(200, [ruleset])}))
     assert apply_successfully(
         hub, build_access(server), ActionCall("lift_freeze", {}), attempt_context
@@ -268,6 +274,7 @@ def test_free_plan_has_no_rulesets_for_private_repositories(
 
 def test_latest_deployment_status_wins_regardless_of_order(hub: Provider, serve: Serve) -> None:
     root = "/repos/acme/portal/deployments"
+    # The highest ID is the latest, for both deployments and statuses.
     statuses = [{"id": 1, "state": "in_progress"}, {"id": 9, "state": "success"}, {"id": 4, "state": "failure"}]
     routes = {
         f"GET {root}": respond_with(200, [{"id": 3, "sha": "a" * 40}, {"id": 8, "sha": "b" * 40}]),
@@ -324,4 +331,5 @@ def test_unreadable_status_gives_unknown_result(
 ) -> None:
     simulators.inject_fault("status", slug="github", reads=True, status=403, times=50, body='{"message": "rate limit"}')
     for call in (ActionCall("workflow_run", {"workflow": "deploy.yml"}), ActionCall("commit_status", {})):
+        # None means that the check could not be evaluated.
         assert hub.examine(access, call).holds is None

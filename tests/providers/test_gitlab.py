@@ -98,6 +98,7 @@ def test_project_path_and_id_identify_same_account(
     project_id = str(simulators.describe()["gitlab"]["objects"]["id"])
     id_access = replace(access, settings={"project": project_id})
     (path_account,), (id_account,) = gitlab.accounts(access), gitlab.accounts(id_access)
+    # The preflight discovers the project's other names, including its path.
     aliases = next(finding.names for finding in gitlab.check(id_access) if finding.names)
     assert id_account.with_names(aliases).names >= path_account.names
     assert (
@@ -121,6 +122,7 @@ def test_interrupted_revert_resumes_without_repeating_requests(
     second_attempt: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    # Lose the response to each of the first two requests in turn.
     for fault_path in ("repository/branches", "/revert"):
         simulators.inject_fault("reset_after", slug="gitlab", path=fault_path)
         assert gitlab.apply(access, REVERT, attempt_context).kind is OutcomeKind.AMBIGUOUS
@@ -153,6 +155,7 @@ def test_conflicting_revert_leaves_no_branch(
 def test_merge_waits_for_running_pipeline(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # `runs=True` starts a pipeline for the merge request; it takes 90 seconds.
     simulators.run_action("gitlab", "propose", **HOTFIX, runs=True)
     apply_successfully(gitlab, access, MERGE, attempt_context)
     assert gitlab.verify(access, MERGE, attempt_context).proof is VerificationStatus.NOT_YET
@@ -186,6 +189,7 @@ def test_reset_restores_files_and_requires_backup_branch(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     reset = ActionCall("reset_branch", {"commit": "v2.30.4"})
+    # airlock() returns the preview for approvers; `refusals` lists what would block the action.
     preview = gitlab.airlock(access, reset)
     assert preview is not None
     assert preview.loses.startswith("4 commits on main after 4be02aa")
@@ -205,6 +209,7 @@ def test_reset_restores_files_and_requires_backup_branch(
 def test_environment_rolls_back_to_previous_release(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # settle() chooses the target at plan time: 4be02aa is the previous good release, v2.30.4.
     resolved = gitlab.settle(access, ROLL_BACK)
     assert resolved.parameters["commit"].startswith("4be02aa"), "the failed deployment in between is skipped"
     rollback_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, **resolved.parameters})
@@ -254,6 +259,7 @@ def test_pipeline_receives_workflow_and_inputs_as_variables(
 def test_success_of_other_workflow_does_not_pass_check(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The latest commit's deploy pipeline fails; a later, unrelated pipeline succeeds.
     simulators.update_settings("gitlab", run_status="failed")
     simulators.run_action("gitlab", "commit", project=PROJECT, message="Breaks the deployment")
     simulators.update_settings("gitlab", run_status="success")
@@ -275,6 +281,7 @@ def test_preflight_reports_potential_blockers(
     assert any("0 23 * * 5 to 0 7 * * 1 (UTC)" in finding.message for finding in findings)
     simulators.update_settings("gitlab", scopes=["read_api"])
     assert get_finding_levels(gitlab.check(access), "scopes") == {"error"}
+    # Make the token invalid.
     simulators.update_settings("gitlab", token_lives=False)
     assert get_finding_levels(gitlab.check(access), "sign-in") == {"error"}
 
@@ -294,6 +301,7 @@ def test_webhook_is_authenticated_by_secret_token(db: None) -> None:
     def post(secret: str) -> Any:
         return Client().post(path, body, content_type="application/json", headers={"X-Gitlab-Token": secret})
 
+    # "taken" is true for a new delivery and false for a duplicate.
     assert [post("a-secret-of-the-webhook").json()["taken"] for _ in range(2)] == [True, False]
     assert [post(wrong_secret).status_code for wrong_secret in ("", "another", "Bearer a-secret-of-the-webhook")] == [
         401,

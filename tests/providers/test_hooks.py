@@ -119,6 +119,7 @@ def test_documented_signature_is_accepted(db: None, slug: str) -> None:
     header, secret, body, signature_value = VECTORS[slug]
     connection = create_connection(slug, secret)
     response = post_webhook(f"/hooks/{slug}/{connection.pk}", body, {header: signature_value})
+    # "taken" is true for a new delivery and false for a duplicate.
     assert (response.status_code, response.json()) == (200, {"taken": True})
     assert bytes(Receipt.objects.get().body) == body
     (event,) = list_hook_events(connection)
@@ -139,6 +140,7 @@ def test_github_form_encoded_payload_is_parsed() -> None:
     hook = registry.get_provider("github").hook
     assert hook is not None
     assert hook.read({}, b"payload=%7B%22action%22%3A%22a+b%2Bc%22%7D") == {"action": "a b+c"}
+    # With two payload fields, the first, which is not JSON, is the one that is parsed.
     with pytest.raises(ValueError, match="Expecting value"):
         hook.read({}, b"payload=no&payload=%7B%7D")
 
@@ -148,6 +150,7 @@ def test_any_valid_signature_is_accepted_during_secret_rotation(db: None) -> Non
     connection = create_connection("pagerduty", secret)
     path = f"/hooks/pagerduty/{connection.pk}"
     assert post_webhook(path, body, {header: f"v1={'0' * 64}, {signature_value}"}).status_code == 200
+    # A signature without its version prefix is still rejected.
     assert post_webhook(path, body, {header: signature_value.removeprefix("v1=")}).status_code == 401
 
 
@@ -182,6 +185,7 @@ def test_duplicate_delivery_is_ignored(db: None) -> None:
     connection = create_connection()
     responses = [send_webhook(connection), send_webhook(connection), send_webhook(connection, BODY + b" ")]
     assert [response.status_code for response in responses] == [200, 200, 200]
+    # "taken" is true for a new delivery and false for a duplicate.
     assert [response.json()["taken"] for response in responses] == [True, False, False]
     assert len(list_hook_events(connection)) == 1
     assert Receipt.objects.count() == 2  # same ID, different bytes: stored, but still a duplicate
@@ -194,6 +198,7 @@ def test_deduplication_is_per_connection(db: None) -> None:
         create_connection(organisation=team, name="Two"),
         create_connection(),
     )
+    # "taken" is true for a new delivery: the same event is new for each connection.
     assert [send_webhook(target).json()["taken"] for target in (connection, sibling, foreign_connection)] == [
         True,
         True,
@@ -208,6 +213,7 @@ def test_deduplication_is_per_connection(db: None) -> None:
 def test_delivery_without_id_is_deduplicated_by_hash(db: None) -> None:
     connection = create_connection()
     bodies = [b'{"type":"x"}', b'{"type":"x"}', b'{"type":"y"}', b'{"id":7}', b'{"id":"a\\u0000b"}', b'{"id":""}']
+    # None of the bodies has a usable ID. Only the second, which repeats the first, is not new ("taken").
     assert [send_webhook(connection, body).json()["taken"] for body in bodies] == [True, False, True, True, True, True]
     assert all(delivery.delivery_id.startswith("sha256:") for delivery in Delivery.objects.all())
 
@@ -269,6 +275,7 @@ def test_oversized_or_encoded_body_is_rejected_without_storing(db: None) -> None
     connection = create_connection()
     assert send_webhook(connection, b'{"id":"' + b"a" * 1_048_576 + b'"}').status_code == 413
     assert send_webhook(connection, headers={"Content-Encoding": "gzip"}).status_code == 415
+    # GET is not allowed either.
     assert Client().get(f"/hooks/vercel/{connection.pk}").status_code == 405
     assert not Receipt.objects.exists()
 
@@ -278,6 +285,7 @@ def test_concurrent_duplicate_deliveries_are_processed_once(transactional_db: No
     with race_pool(CONCURRENT_REQUESTS) as pool:
         results = pool.run_simultaneously(*[partial(send_webhook, connection)] * CONCURRENT_REQUESTS)
     assert {result.value.status_code for result in results} == {200}
+    # Exactly one response reports a new delivery ("taken").
     assert sum(result.value.json()["taken"] for result in results) == 1
     assert len(list_hook_events(connection)) == Delivery.objects.count() == Receipt.objects.count() == 1
 
@@ -318,6 +326,7 @@ def test_webhook_secret_is_encrypted_and_optional(db: None) -> None:
     assert SECRET not in connection.encrypted_credentials
     connection = lifecycle.replace_credentials(connection, by=SYSTEM, credentials={"token": "t"})
     assert send_webhook(connection).status_code == 401
+    # The API token is required, so the webhook secret alone is not enough.
     with pytest.raises(InvalidInputError):
         lifecycle.replace_credentials(connection, by=SYSTEM, credentials={"webhook_secret": SECRET})
 

@@ -66,7 +66,11 @@ def test_invalid_certificate_raises_not_sent(tls_server: RawServer) -> None:
 
 @pytest.mark.parametrize(("host", "is_valid"), [("somebody.example", True), ("else.example", False)])
 def test_tls_verifies_hostname_when_connecting_to_pinned_ip(
-    host: str, is_valid: bool, tls_server: RawServer, trusted_certificate: None
+    # The server's certificate is for "somebody.example"; both names resolve to its loopback address.
+    host: str,
+    is_valid: bool,
+    tls_server: RawServer,
+    trusted_certificate: None,
 ) -> None:
     policy = EgressPolicy(networks=(ip_network("127.0.0.0/8"),), lookup=lambda name, seconds: [ip_address("127.0.0.1")])
     https_request = build_request(f"https://{host}:{tls_server.port}/")
@@ -88,6 +92,7 @@ def test_revoked_permit_raises_not_sent(serve: Serve, attempt_context: AttemptCo
 
     with pytest.raises(NotSentError, match="stopped before it was sent"):
         http_client.send(build_request(server.url + "/"), permit=deny)
+    # The permit was checked exactly once, before any request had arrived.
     assert request_counts == [0]
     assert server.requests == []
 
@@ -194,6 +199,7 @@ def test_complete_response_is_returned_for_any_status(status: int, serve: Serve)
 def test_cookies_are_not_persisted_between_requests(serve: Serve) -> None:
     server = serve(respond_with(200, {}, {"Set-Cookie": "session=1"}))
     for _ in range(2):
+        # `fresh=False` reuses the pooled client, which could otherwise remember cookies.
         http_client.send(build_request(server.url + "/", "GET"), fresh=False)
     assert "cookie" not in server.requests[1].headers
 
@@ -245,6 +251,7 @@ def test_read_is_retried_on_transient_failure(respond: object, serve: Serve) -> 
     ],
 )
 def test_read_attempt_count_depends_on_response(respond: object, attempts: int, serve: Serve) -> None:
+    """Server errors get three attempts; other statuses, and a 429 without a short Retry-After, get one."""
     server = serve(respond)  # type: ignore[arg-type]
     API.read(ConnectionConfig(server.url, {}, {"token": CANARY}), "/")
     assert len(server.requests) == attempts
@@ -255,6 +262,7 @@ def test_requests_are_logged_with_secrets_redacted(serve: Serve, log: list[str])
     http_client.send(build_request(f"{server.url}/v1/x?note={CANARY}"))
     with pytest.raises(ResponseLostError):
         http_client.send(build_request(f"{server.url}/v1/y"))
+    # "→" marks a request, "←" a response and "✕" a failure.
     assert log[0] == "→ POST /v1/x?note=•••"
     assert log[1].startswith("← 201 in ")
     assert log[2:3] == ["→ POST /v1/y"]

@@ -132,6 +132,7 @@ def test_observed_state_follows_observation_condition(
 
 
 def test_only_declared_fields_count_as_drift(http: Provider, serve: Serve) -> None:
+    # Only "on" is in the step's condition; "seen" is an unrelated field.
     bodies = [{"on": True, "seen": 1}, {"on": True, "seen": 2}, {"on": False, "seen": 2}]
     server = serve(respond_in_sequence(*(respond_with(200, body) for body in bodies)))
     initial, unrelated_change, flag_change = (
@@ -237,6 +238,7 @@ def test_redirect_fails_check_and_is_not_followed(http: Provider, serve: Serve) 
 @pytest.mark.parametrize("parameters", [{}, {"path": "x"}, {"path": "/..%2f"}, {"path": "/", "status": "200"}])
 def test_invalid_check_sends_no_request(parameters: dict[str, Any], http: Provider, serve: Serve) -> None:
     server = serve(respond_with(200, {}))
+    # None means that the check could not be evaluated.
     assert http.examine(build_access(server), ActionCall("check", parameters)).holds is None
     assert server.requests == []
 

@@ -57,6 +57,7 @@ def test_lost_response_is_ambiguous_and_unobservable(
     assert http_request.apply(access, request_call(), attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert http_request.observe(access, request_call()).seen is ObservedState.UNREADABLE
     assert http_request.action("request").idempotency_class is IdempotencyClass.UNREPEATABLE
+    # With nothing to read back, verification always passes.
     assert http_request.verify(access, request_call(), attempt_context).proof is VerificationStatus.SATISFIED
 
 

@@ -104,10 +104,12 @@ def test_issue_is_created_with_all_fields(
 def test_status_is_matched_in_localised_workflow(
     jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # A German workflow whose last transition requires a resolution; "Fertig" is German for "Done".
     simulators.update_settings("jira", language="de", asks_resolution=True)
     apply_successfully(jira, access, set_status_call("Done"), attempt_context)
     assert jira.observe(access, set_status_call("fertig")).identity == {"status": "Fertig"}
     assert get_issue(simulators, 12)["resolution"] == "2", "expected the “Done” resolution"
+    # "Closed" is accepted as a synonym. An unknown status lists the localised ones.
     assert jira.examine(access, ActionCall("issue_status", set_status_call("Closed").parameters)).holds is True
     observation = jira.observe(access, set_status_call("Shipped"))
     assert (observation.seen, "Zu erledigen, In Arbeit" in observation.summary) == (ObservedState.UNREADABLE, True)
@@ -118,6 +120,7 @@ def test_status_is_matched_in_localised_workflow(
 def test_missing_required_field_is_reported_before_any_mutation(
     jira: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The project requires a custom Team field.
     simulators.update_settings("jira", wants_team=True)
     assert get_finding_levels(jira.check(access), "fields") == {"error"}
     outcome = jira.apply(access, CREATE, attempt_context)
@@ -147,6 +150,7 @@ def test_issue_state_is_derived_from_category_and_resolution(
     access = connect("jira")
     simulators.update_settings("jira", language="de")
     assert isinstance(jira, SupportsIssueTracking)
+    # standing() returns the issue's state. "Won't Do" closes an issue without it counting as done.
     assert jira.standing(access, "MOT-12").closed is False
     simulators.run_action("jira", "move", issue="MOT-12", status="Done", resolution="Won't Do")
     issue_state = jira.standing(access, "MOT-12")

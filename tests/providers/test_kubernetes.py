@@ -114,6 +114,7 @@ def test_manifest_yaml_is_parsed_like_helm() -> None:
 
 
 def test_argo_rollouts_revision_ignores_injected_canary_fields() -> None:
+    """A canary's injected labels and anti-affinity term are ignored, while the user's own term is kept."""
     app_expression = {"key": "app", "operator": "In", "values": ["web"]}
     hash_expression = {"key": argo_rollouts.TEMPLATE_HASH_LABEL, "operator": "In", "values": ["5f8"]}
     user_term, injected_term = (

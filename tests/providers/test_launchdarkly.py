@@ -54,6 +54,7 @@ def test_each_part_switches_one_flag(
 def test_inverse_restores_only_changed_flags(
     launchdarkly: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
+    # The first flag is already off before the step runs.
     simulators.run_action("launchdarkly", "switch", project="portal", flag=FLAGS[0], on=False)
     baseline = launchdarkly.observe(access, OFF)
     assert launchdarkly.inverse_of(OFF, baseline) == ActionCall("flags_on", {"flags": [FLAGS[1]]})
@@ -150,6 +151,7 @@ def test_scheduled_change_warns_but_does_not_block(
     launchdarkly: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     simulators.update_settings("launchdarkly", scheduled=[FLAGS[0]])
+    # settle() resolves a call at plan time; its notes are (level, text) pairs.
     ((level, text),) = launchdarkly.settle(access, OFF).notes
     assert level == "warning"
     assert text.startswith(f"A scheduled change in LaunchDarkly will turn on {FLAGS[0]} on ")
@@ -164,6 +166,7 @@ def test_restore_targeting_restores_rollout_and_has_inverse(
     # The flag is seeded at version 7; these changes create versions 8 and 9.
     for settings in ({"fallthrough": half_rollout}, {"fallthrough": {"variation": 1}, "rules": rules}):
         simulators.run_action("launchdarkly", "switch", project="portal", flag=FLAGS[0], settings=settings)
+    # At plan time, settle() chooses the version before the latest change.
     resolved = launchdarkly.settle(access, ActionCall("restore_targeting", {"flag": FLAGS[0]}))
     assert resolved.parameters == {"version": 8}
     call = ActionCall("restore_targeting", {"flag": FLAGS[0], **resolved.parameters})
@@ -179,6 +182,7 @@ def test_restore_targeting_restores_rollout_and_has_inverse(
 def test_retry_delay_comes_from_rate_limit_header(
     launchdarkly: Provider, serve: Serve, attempt_context: AttemptContext
 ) -> None:
+    # The header is a Unix time in milliseconds.
     in_four_seconds = str(int((time.time() + 4) * 1000))
     headers = {"X-Ratelimit-Route-Remaining": "0", "X-Ratelimit-Reset": in_four_seconds}
     server = serve(respond_with(429, {"code": "rate_limited", "message": "Slow down"}, headers))
@@ -325,6 +329,7 @@ def test_flag_state_check_passes_only_when_all_flags_are_off(
 def test_invalid_flag_state_check_gives_unknown_result(
     parameters: dict[str, object], launchdarkly: Provider, access: ConnectionConfig
 ) -> None:
+    # None means that the check could not be evaluated.
     assert launchdarkly.examine(access, ActionCall("flag_state", parameters)).holds is None
 
 

@@ -25,23 +25,27 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def run_check(access: ConnectionConfig, check: str, **overrides: Any) -> CheckResult:
+    """Run a performance check over the last hour, with a lower limit that any value passes unless overridden."""
     parameters = {"category": "performance", "window_minutes": 60, "above": -1000, **overrides}
     return LIGHTHOUSE.examine(access, ActionCall(check, parameters))
 
 
 def add_build(simulators: Simulators, commit: str = GOOD_COMMIT, **params: Any) -> None:
     """Simulate a Lighthouse CI run for a commit."""
+    # Repeat the short hash to make a 40-character one.
     simulators.run_action("lighthouse", "measure", organisation="motion-mavericks", hash=(commit * 6)[:40], **params)
 
 
 def test_score_is_median_of_worst_page(access: ConnectionConfig) -> None:
     result = run_check(access, "score", above=90)
+    # The seeded latest build, the broken release, scores 61 on the worst of its two pages.
     assert (result.holds, result.value, result.samples) == (False, 61.0, 2)
     assert result.readings[-1] == ("done", f"Build {BROKEN_COMMIT} (worst of 2 pages).")
     assert result.as_of is not None
 
 
 def test_score_returns_to_baseline_after_rollback_is_measured(access: ConnectionConfig, simulators: Simulators) -> None:
+    # The broken release scores 61 against the good commit's 94.
     assert run_check(access, "change", above=-3, baseline=GOOD_COMMIT).value == pytest.approx(-33)
     add_build(simulators)
     with_baseline = run_check(access, "change", above=-3, baseline=GOOD_COMMIT)
@@ -69,6 +73,7 @@ def test_window_without_build_gives_unknown_result(access: ConnectionConfig) -> 
 
 def test_builds_of_other_branches_are_ignored(access: ConnectionConfig, simulators: Simulators) -> None:
     add_build(simulators, commit="5f0a3e2", branch="try-share-page", scores={"performance": 0.2})
+    # Still the score of the seeded build on main.
     assert run_check(access, "score").value == 61.0
 
 
@@ -83,6 +88,7 @@ def test_unsealed_build_is_ignored(access: ConnectionConfig) -> None:
 
 def test_averages_are_used_on_old_servers(access: ConnectionConfig, simulators: Simulators) -> None:
     simulators.update_settings("lighthouse", averages=True)
+    # 61 is the score of the seeded latest build.
     assert run_check(access, "score").value == 61.0
 
 
@@ -93,6 +99,7 @@ def test_unmeasured_baseline_commit_is_reported(access: ConnectionConfig) -> Non
 
 def test_full_commit_hash_is_queried_directly(access: ConnectionConfig, log: list[str]) -> None:
     commit = (GOOD_COMMIT * 6)[:40]
+    # The broken release scores 61 against the good commit's 94.
     assert run_check(access, "change", baseline=commit).value == pytest.approx(-33)
     assert any(f"hash={commit}" in line for line in log)
 
@@ -109,6 +116,7 @@ def test_branch_without_builds_is_reported(connect: Connect) -> None:
 def test_protected_server_requires_correct_password(connect: Connect, simulators: Simulators) -> None:
     simulators.update_settings("lighthouse", password="open sesame")
     assert run_check(connect("lighthouse"), "score").holds is None
+    # 61 is the score of the seeded latest build.
     assert run_check(connect("lighthouse", credentials={"password": "open sesame"}), "score").value == 61.0
     wrong_access = connect("lighthouse", credentials={"password": "close sesame"})
     assert [(finding.level, finding.code) for finding in LIGHTHOUSE.check(wrong_access)] == [("error", "sign-in")]
@@ -116,6 +124,7 @@ def test_protected_server_requires_correct_password(connect: Connect, simulators
 
 def test_project_is_found_by_id_and_unknown_project_is_reported(connect: Connect) -> None:
     by_id = connect("lighthouse", settings={"project": "5f4c1a2e-0000-4000-8000-000000000001"})
+    # 61 is the score of the seeded latest build.
     assert run_check(by_id, "score").value == 61.0
     unknown_project = connect("lighthouse", settings={"project": "nobody"})
     assert "project “nobody” not found" in run_check(unknown_project, "score").message
@@ -161,6 +170,7 @@ def test_invalid_statistics_give_unknown_result(statistics: list[Any], serve: Se
 
 def test_latest_build_is_used_regardless_of_order(serve: Serve) -> None:
     access = ConnectionConfig(serve(respond_by_route(build_routes([statistic(0.5)]))).url, {"project": PROJECT}, {})
+    # The newer build, with commit "aaa…", is listed second.
     assert "aaaaaaa" in run_check(access, "score").readings[-1][1]
 
 
@@ -175,6 +185,7 @@ def test_builds_without_a_page_in_common_cannot_be_compared(serve: Serve) -> Non
 
 
 def test_first_build_has_no_baseline(serve: Serve) -> None:
+    # The stub has no route for the build's ancestor, which is the default baseline.
     access = ConnectionConfig(serve(respond_by_route(build_routes([statistic(0.5)]))).url, {"project": PROJECT}, {})
     assert "Specify a baseline commit." in run_check(access, "change").message
 

@@ -103,6 +103,7 @@ def test_retried_attempt_creates_no_duplicate(
     simulators: Simulators,
     call: ActionCall,
 ) -> None:
+    # Make Linear reject a duplicate link instead of updating it.
     simulators.update_settings("linear", upserts_links=False)
     assert linear.observe(access, call, attempt_context).seen is ObservedState.OTHER
     simulators.inject_fault("reset_after", slug="linear")
@@ -136,6 +137,7 @@ def test_issue_is_created_with_all_fields(
     assignee_email = "technical-lead@motion-mavericks.example"
     call = ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email})
     outcome = apply_successfully(linear, access, call, attempt_context)
+    # The simulator's last seeded issue is MOT-12.
     assert (outcome.evidence["identifier"], outcome.external_url.endswith("/issue/MOT-13")) == ("MOT-13", True)
     (created_issue,) = (issue for issue in get_workspace_state(simulators)["issues"].values() if issue["number"] == 13)
     assert (created_issue["id"], created_issue["priority"], created_issue["description"]) == (
@@ -172,6 +174,7 @@ def test_inverse_restores_previous_status(
     )
     apply_successfully(linear, access, inverse, attempt_context)
     assert linear.observe(access, SET_DONE).identity == {"status": "Todo"}
+    # Creating an issue has no inverse.
     assert linear.inverse_of(CREATE, linear.observe(access, CREATE)) is None
 
 
@@ -203,6 +206,7 @@ def test_issue_status_check_compares_current_status(
     assert linear.examine(access, call).holds is False
     simulators.run_action("linear", "move", identifier="MOT-11", status="Done")
     assert linear.examine(access, call).holds is True
+    # An unknown or malformed issue makes the result unknown (None).
     assert linear.examine(access, ActionCall("issue_status", {"issue": "MOT-99", "status": "Done"})).holds is None
     assert linear.examine(access, ActionCall("issue_status", {"issue": "nonsense", "status": "Done"})).holds is None
 
@@ -278,6 +282,7 @@ def test_rate_limit_reset_is_parsed_in_seconds_and_milliseconds(ticks_per_second
         "x-ratelimit-requests-remaining": "0",
         "x-ratelimit-requests-reset": str(int(now + 42) * ticks_per_second),
     }
+    # The limit resets in 42 seconds. Retry-After takes precedence, and no delay applies while requests remain.
     assert get_retry_delay(Response("Linear", 400, headers, b"", 0.1), now) == 42
     complexity = {name.replace("requests", "complexity"): value for name, value in headers.items()}
     assert get_retry_delay(Response("Linear", 400, complexity, b"", 0.1), now) == 42

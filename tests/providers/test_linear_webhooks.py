@@ -35,6 +35,7 @@ def test_webhook_is_accepted_within_a_minute_of_signed_timestamp(linear: Provide
     assert accepted(now * 1000)
     assert accepted((now - 60) * 1000)
     assert accepted((now + 60) * 1000)
+    # Too old, too new, in seconds instead of milliseconds, and values that are not numbers.
     for invalid_timestamp in ((now - 61) * 1000, (now + 61) * 1000, now, None, True, str(now * 1000), [], float("nan")):
         assert not accepted(invalid_timestamp), invalid_timestamp
     assert not accepted(None, **{"linear-timestamp": str(int(now * 1000))}), "the header is not signed"
@@ -56,6 +57,7 @@ def test_duplicate_and_stale_deliveries_are_not_accepted(db: None) -> None:
         path = f"/hooks/linear/{connection.pk}"
         return Client().post(path, body, content_type="application/json", headers=signature_headers(body))
 
+    # "taken" is true only for the first delivery.
     assert [post(body).json()["taken"] for _ in range(2)] == [True, False]
     stale_body = json.dumps({**payload, "webhookTimestamp": payload["webhookTimestamp"] - 120_000}).encode()
     assert post(stale_body).status_code == 401

@@ -54,6 +54,7 @@ def test_each_recipient_gets_own_email_and_retry_reuses_message_id(
     assert (first_email["From"], first_email["Reply-To"]) == ("Ops <ops@motion.example>", "help@motion.example")
     assert first_email["List-Unsubscribe"] == f"<{unsubscribe_url}>"
     text = first_email.get_body(("plain",)).get_content()  # type: ignore[union-attr]
+    # A line with a single dot must survive SMTP's dot-stuffing.
     assert text.splitlines()[:3] == ["We know.", ".", "More soon."]
     assert unsubscribe_url in text
     # A second attempt of the same step reuses the recipient's Message-ID.
@@ -76,6 +77,7 @@ def test_rejected_recipients_are_reported_with_accepted_ones(
     outcome = send_email(access, attempt_context, ADA, UNKNOWN_RECIPIENT, BO)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert "accepted 2 of 3 emails. Not sent to gone@harbour.example (550 no such mailbox)." in outcome.message
+    # "taken" lists the accepted recipients, and "gone" the permanently rejected ones.
     assert outcome.evidence == {"taken": [ADA, BO], "gone": [UNKNOWN_RECIPIENT]}
     all_rejected = send_email(access, attempt_context, UNKNOWN_RECIPIENT)
     assert (all_rejected.kind, all_rejected.status) == (OutcomeKind.REJECTED, 550)
@@ -84,6 +86,7 @@ def test_rejected_recipients_are_reported_with_accepted_ones(
 def test_deferred_recipient_is_retried_only_if_none_was_accepted(
     access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
 ) -> None:
+    # The server defers Bo with a temporary error. "taken" lists the accepted recipients.
     server.answers = {b"<bo": "451 greylisted, come back"}
     outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [ADA])
@@ -95,6 +98,7 @@ def test_deferred_recipient_is_retried_only_if_none_was_accepted(
 def test_disconnect_after_message_data_is_ambiguous(
     access: ConnectionConfig, server: MailServer, attempt_context: AttemptContext
 ) -> None:
+    # The server stores the first email and disconnects without confirming it, so none counts as accepted ("taken").
     server.breaks_off = True
     outcome = send_email(access, attempt_context, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [])
@@ -140,6 +144,7 @@ def test_password_is_sent_only_over_tls_and_never_logged(
 
 def test_preflight_reports_rejected_sender(access: ConnectionConfig, server: MailServer) -> None:
     server.answers = {b"FROM:<ops@": "553 not your address"}
+    # The connection works, the lack of encryption is a warning, and the sender is rejected.
     assert [finding.level for finding in MAIL.check(access)] == ["ok", "warning", "error"]
     assert server.mails == []
 

@@ -135,6 +135,7 @@ def test_playback_token_has_expected_jwt_header_claims_and_signature(key: RSAPri
         return base64.urlsafe_b64decode(part + "=" * (-len(part) % 4))
 
     assert json.loads(decode_segment(head)) == {"alg": "RS256", "typ": "JWT", "kid": "kid-1"}
+    # The audience "v" means video playback, and the token expires after five minutes.
     assert json.loads(decode_segment(claims)) == {"sub": "abc", "aud": "v", "exp": 1_700_000_300}
     key.public_key().verify(decode_segment(signature), f"{head}.{claims}".encode(), PKCS1v15(), SHA256())
 
@@ -145,6 +146,7 @@ def test_playback_token_has_expected_jwt_header_claims_and_signature(key: RSAPri
 def test_invalid_signing_key_is_reported_without_leaking_it(invalid_key: str, connect: Connect) -> None:
     access = connect("mux", credentials={"signing_key_id": "kid-1", "signing_key": invalid_key})
     result = MUX.examine(access, playback_call(SIGNED_PLAYBACK_ID, signed=True))
+    # The result is unknown (None), and the key does not appear in it.
     assert (result.holds, invalid_key in repr(result)) == (None, False)
     assert ("error", "signing") in [(finding.level, finding.code) for finding in MUX.check(access)]
 
@@ -172,6 +174,7 @@ def test_signing_key_id_without_key_is_an_error(connect: Connect) -> None:
     ],
 )
 def test_playlist_url_is_followed_only_on_trusted_hosts(base: str, line: str, expected: tuple[str, str] | None) -> None:
+    """`expected` is the (base URL, path) to request for a manifest line, or None if it must not be followed."""
     assert client.resolve_playlist_url(ConnectionConfig(base, {}, {}), line) == expected
 
 
@@ -190,6 +193,7 @@ def test_empty_manifest_fails_check(serve: Serve) -> None:
 
 @pytest.mark.parametrize("playback_id", ["../video/v1/assets", "a/b", "a?b", ""])
 def test_playback_id_with_path_characters_is_rejected(playback_id: str, connect: Connect, log: list[str]) -> None:
+    # The result is unknown (None), and no request was logged.
     assert (MUX.examine(connect("mux"), playback_call(playback_id)).holds, log) == (None, [])
 
 

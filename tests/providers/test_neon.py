@@ -56,9 +56,11 @@ def test_restore_preserves_previous_state_and_waits_for_operations(
     neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
     call = ActionCall("restore", {"time": iso_time_ago(hours=1)})
+    # The column v2_31_0 was added less than an hour ago, so the restore must remove it.
     assert "v2_31_0" in get_project_state(simulators)["schema"]
     outcome = neon.apply(access, call, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED
+    # Neon runs four operations for a restore; "kept" names the branch that preserves the previous state.
     assert (len(outcome.evidence["operations"]), outcome.evidence["kept"]) == (4, PRESERVED_BRANCH)
     observation = neon.observe(access, call, attempt_context)
     assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
@@ -97,6 +99,7 @@ def test_restoring_preserved_branch_also_preserves_current_state(
     neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
     second_attempt = replace(attempt_context, marker="rp-marker-2")
+    # airlock() returns the preview for approvers; `refusals` lists what would block the restore.
     preview = neon.airlock(access, RESTORE_PRESERVED)
     assert preview is not None
     assert preview.refusals == ()
@@ -104,6 +107,7 @@ def test_restoring_preserved_branch_also_preserves_current_state(
     simulators.advance(OPERATIONS_SECONDS)
     assert neon.verify(access, RESTORE_PRESERVED, second_attempt).proof is VerificationStatus.SATISFIED
     after = get_project_state(simulators)
+    # The column v2_31_0, which the first restore removed, is back.
     assert "v2_31_0" in after["schema"]
     assert {PRESERVED_BRANCH, "main-before-rp-marker-2"} <= set(after["branches"])
 
@@ -113,6 +117,7 @@ def test_preserved_branch_can_be_restored_to_earlier_time(
 ) -> None:
     neon.apply(access, ActionCall("restore", {"time": iso_time_ago(minutes=1)}), attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
+    # The column v2_31_0 was added less than an hour ago; it is gone once a restore goes back far enough.
     assert "v2_31_0" in get_project_state(simulators)["schema"], "the first restore did not go back far enough"
     earlier_restore = ActionCall("restore_preserved", {"preserved": PRESERVED_BRANCH, "time": iso_time_ago(hours=1)})
     preview = neon.airlock(access, earlier_restore)
@@ -123,6 +128,7 @@ def test_preserved_branch_can_be_restored_to_earlier_time(
     simulators.advance(OPERATIONS_SECONDS)
     assert neon.verify(access, earlier_restore, second_attempt).proof is VerificationStatus.SATISFIED
     assert "v2_31_0" not in get_project_state(simulators)["schema"]
+    # A time and an LSN together are rejected.
     assert neon.problems(
         ActionCall(
             "restore_preserved", {"preserved": PRESERVED_BRANCH, "time": iso_time_ago(hours=1), "lsn": "2/F49F000"}
@@ -143,6 +149,7 @@ def test_snapshot_restore_replaces_branch_and_preserves_previous_state(
     # The first attempt creates a branch from the snapshot; the second swaps it in.
     first_outcome = neon.apply(access, call, attempt_context)
     assert (first_outcome.kind, first_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 2)
+    # The column v2_31_0 is newer than the snapshot, so it shows whether the restore took effect.
     assert "v2_31_0" in get_project_state(simulators)["schema"], "nothing has changed for applications yet"
     simulators.advance(3)
     assert neon.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -172,6 +179,7 @@ def test_missing_or_ambiguous_snapshot_is_rejected(
         simulators.run_action(
             "neon", "snapshot", organisation="motion-mavericks", name="nightly", seconds_ago=3600 * hours
         )
+    # airlock() returns the preview for approvers; `refusals` lists what would block the restore.
     preview = neon.airlock(access, call)
     assert preview is not None
     assert "2 Neon snapshots are named “nightly”. Specify one by ID" in preview.refusals[0]
@@ -181,6 +189,7 @@ def test_missing_or_ambiguous_snapshot_is_rejected(
 def test_snapshot_preview_branch_is_not_mistaken_for_main(
     neon: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
+    # "branch" also creates a branch, named "look", from the snapshot.
     params = {"organisation": "motion-mavericks", "name": "nightly", "seconds_ago": 60, "branch": "look"}
     simulators.run_action("neon", "snapshot", **params)
     assert neon.observe(access, RESTORE_TO_LSN).readings["branch"] == "main"
@@ -188,6 +197,7 @@ def test_snapshot_preview_branch_is_not_mistaken_for_main(
 
 def test_destructive_preview_reports_loss_window_and_safety_copy(neon: Provider, access: ConnectionConfig) -> None:
     restore_time = datetime.now(UTC) - timedelta(hours=1, minutes=5)
+    # airlock() returns the preview that approvers see before a destructive action.
     preview = neon.airlock(access, ActionCall("restore", {"time": restore_time.isoformat()}))
     assert preview is not None
     assert preview.lost_from == restore_time
@@ -199,6 +209,7 @@ def test_destructive_preview_reports_loss_window_and_safety_copy(neon: Provider,
 
 
 def test_destructive_preview_has_no_loss_window_for_lsn(neon: Provider, access: ConnectionConfig) -> None:
+    # airlock() returns the preview for approvers. An LSN has no timestamp, so the window is unknown.
     preview = neon.airlock(access, RESTORE_TO_LSN)
     assert preview is not None
     assert (preview.lost_from, preview.lost_until) == (None, None)
@@ -248,6 +259,7 @@ def test_restricted_branch_is_rejected_with_reason(
 def test_locked_project_is_retried_later(
     neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # The safety copy's operations keep the project locked (HTTP 423) for a few seconds.
     neon.apply(access, ActionCall("safety_copy", {}), attempt_context)
     outcome = neon.apply(access, RESTORE_TO_LSN, attempt_context)
     assert (outcome.kind, outcome.status) == (OutcomeKind.RETRY_LATER, 423)
@@ -273,6 +285,7 @@ def test_failed_operation_fails_verification(
 def test_operation_retried_by_neon_is_still_in_progress(
     neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # Neon retries an operation in the status "error", unlike one that has "failed".
     simulators.update_settings("neon", failing_action="apply_config", failing_as="error")
     neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
@@ -372,6 +385,7 @@ def test_preview_check_reads_schema(neon: Provider, access: ConnectionConfig) ->
     assert result.holds is False
     assert "is not in the schema" in result.message
     assert neon.examine(access, ActionCall("preview", {"name": "preview-nowhere"})).holds is False
+    # An unknown database makes the result unknown (None) instead of false.
     assert neon.examine(access, ActionCall("preview", {**parameters, "database": "shop"})).holds is None
 
 
@@ -397,6 +411,7 @@ def test_branch_is_resolved_by_id_name_or_default(neon: Provider, connect: Conne
 def test_every_page_of_branches_is_read(
     neon: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    # One branch per page.
     simulators.update_settings("neon", page=1)
     neon.apply(access, RESTORE_TO_LSN, attempt_context)
     simulators.advance(OPERATIONS_SECONDS)
@@ -447,6 +462,7 @@ def test_restore_works_with_minimal_api_responses(
     assert restore_request.json()["source_branch_id"] == "br-1"
     assert restore_request.json()["preserve_under_name"] == PRESERVED_BRANCH
     assert restore_request.headers["authorization"] == "Bearer napi_key-123456"
+    # Verification waits for the preserved branch to appear.
     assert neon.verify(raw_access, call, attempt_context).proof is VerificationStatus.NOT_YET
     routes[f"GET {ROOT}/branches"] = respond_with(200, {"branches": [MAIN, preserved_branch]})
     assert neon.verify(raw_access, call, attempt_context).proof is VerificationStatus.SATISFIED
@@ -463,6 +479,7 @@ def test_failed_operation_superseded_by_later_one_is_ignored(
         return {"id": status, "branch_id": "br-1", "action": "apply_config", "status": status, "created_at": created_at}
 
     branch_routes = {f"GET {ROOT}/branches": respond_with(200, {"branches": [main, preserved_branch]})}
+    # The latest operation per action and endpoint decides; operations of other branches are ignored.
     for operations, proof in (
         ([operation("failed", 1), operation("finished", 5)], VerificationStatus.SATISFIED),
         ([operation("finished", 1), operation("failed", 5)], VerificationStatus.VIOLATED),
