@@ -69,9 +69,11 @@ def test_action_hit_by_proxy_fault_never_reports_success(
     outcome = get_provider(case.slug).apply(access, case.call, replace(attempt_context, deadline_seconds=0.8))
     changed = bool(simulators.effects(case.slug))
     assert changed is reaches_provider
+    # After the other faults, the adapter cannot tell whether the provider applied the change.
     expected = OutcomeKind.REJECTED if fault == "internal redirect" else OutcomeKind.AMBIGUOUS
     assert outcome.kind is expected, outcome.message
     assert mentions_provider(case.slug, outcome.message)
+    # The outcome contains no credentials, so redaction changes nothing.
     assert redact(repr(outcome), extract_secrets(access.credentials)) == repr(outcome)
 
 
@@ -104,6 +106,7 @@ def test_check_hit_by_proxy_fault_never_passes(
     server = serve(build_proxy(simulators.port, lambda raw_request: True, FAULTS[fault][0]))
     access, adapter = connect_via_proxy(connect, case, server.url), get_provider(case.slug)
     result = adapter.examine(access, ActionCall(case.call.action, case.call.parameters))
+    # `holds` may be False (failed) or None (could not be evaluated).
     assert result.holds is not True, result.message
     assert mentions_provider(case.slug, result.message)
     findings = adapter.check(access)

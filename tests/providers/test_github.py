@@ -130,6 +130,7 @@ def test_reset_requires_backup_branch(
     assert apply_successfully(hub, access, RESET, attempt_context).evidence["sha"].startswith(BEFORE)
     refs = get_repository_state(simulators)["refs"]
     assert refs["heads/main"].startswith(BEFORE)
+    # The backup branch points at the commit that was live before the reset.
     assert refs["heads/kept-by-rollback-portal/main-9c41e7decc90"].startswith(LIVE)
 
 
@@ -157,6 +158,7 @@ def test_reset_preview_reports_lost_commits_and_time_range(hub: Provider, access
     assert preview.lost_until is not None
     assert timedelta(days=1) < preview.lost_until - preview.lost_from < timedelta(days=5)
     assert preview.refusals == ()
+    # A freeze loses no data, so it has no preview.
     assert hub.airlock(access, ActionCall("freeze", {})) is None
 
 

@@ -57,6 +57,7 @@ def test_installation_token_is_cached_until_shortly_before_expiry(
     assert count_token_exchanges(log) == 2
     new_token = next(iter(app_auth._token_cache.values()))[0]
     assert new_token != token
+    # Neither the tokens nor the private key appear in the log or the request journal.
     secrets = (token, new_token, *extract_secrets(app_access.credentials))
     assert redact("\n".join(log), secrets) == "\n".join(log)
     (entry,) = simulators.journal("github")
@@ -117,6 +118,7 @@ def test_revoked_token_is_evicted_on_first_rejected_read(
     attempt_context: AttemptContext,
 ) -> None:
     hub.observe(app_access, BRANCH, attempt_context)
+    # Replace the cached token with one that GitHub does not accept.
     ((cache_key, (_, expires_at, permissions)),) = app_auth._token_cache.items()
     app_auth._token_cache[cache_key] = ("ghs_withdrawn", expires_at, permissions)
     with suppress(ProviderError):
