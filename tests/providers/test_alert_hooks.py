@@ -76,6 +76,7 @@ def test_firing_and_resolved_alerts_are_each_accepted_once(db: None, simulators:
         send_simulated_notification(simulators, connection),
     ]
     assert [response.status_code for response in responses] == [200] * 5
+    # "taken" is True only for the first firing and the first resolved notification.
     assert [response.json()["taken"] for response in responses] == [True, False, False, True, False]
     assert list(Delivery.objects.order_by("processed_at").values_list("event", flat=True)) == ["firing", "resolved"]
 
@@ -107,6 +108,7 @@ def test_grafana_timestamped_signature_is_verified(db: None, simulators: Simulat
     connection = create_connection("grafana")
     assert send_simulated_notification(simulators, connection, stamped=True).json() == {"taken": True}
     body, now = b'{"status":"firing"}', str(int(time.time()))
+    # One second beyond the five-minute tolerance.
     stale_timestamp = str(int(time.time()) - 301)
     assert send_webhook(connection, body, signature_headers(body, stale_timestamp)).status_code == 401, (
         "replayed request"
@@ -173,6 +175,7 @@ DEDUPLICATION_CASES = {
 @pytest.mark.parametrize(("payload", "is_new"), DEDUPLICATION_CASES.values(), ids=DEDUPLICATION_CASES.keys())
 def test_only_changed_alert_groups_are_accepted(db: None, slug: str, payload: dict[str, Any], is_new: bool) -> None:
     connection = create_connection(slug)
+    # Send the original group, the variant, and the variant again. "taken" is False for a duplicate.
     for body, accepted in ((GROUP, True), (payload, is_new), (payload, False)):
         assert send_webhook(connection, json.dumps(body).encode(), bearer_headers()).json() == {"taken": accepted}
 

@@ -35,6 +35,7 @@ def access(connect: Connect) -> ConnectionConfig:
 
 
 def get_page_state(simulators: Simulators) -> dict[str, Any]:
+    """Return the simulated page's incidents, components and number of emails sent ("mails")."""
     state: dict[str, Any] = simulators.run_action("cachet", "look", organisation="motion-mavericks")
     return state
 
@@ -66,6 +67,7 @@ def test_incident_is_found_after_lost_response(
     simulators.inject_fault("reset_after", slug="cachet")
     assert CACHET.apply(access, CREATE, attempt_context).kind is OutcomeKind.AMBIGUOUS
     assert CACHET.observe(access, CREATE, attempt_context).seen is ObservedState.DESIRED
+    # Another step's marker does not match, even though it is a prefix of this one's.
     assert CACHET.observe(access, CREATE, replace(attempt_context, marker="rp-marker")).seen is ObservedState.OTHER
 
 
@@ -123,6 +125,7 @@ def test_component_status_inverse_restores_previous_status(
     assert get_page_state(simulators)["components"]["3"]["status"] == COMPONENT_STATES["partial_outage"]
     inverse = CACHET.inverse_of(COMPONENT, baseline)
     assert inverse == ActionCall("component_status", {"component": "Share links", "status": "operational"})
+    # An incident update has no inverse.
     assert CACHET.inverse_of(UPDATE, baseline) is None
 
 
@@ -140,6 +143,7 @@ def test_unknown_or_ambiguous_target_is_rejected(
     CACHET.apply(access, ActionCall("create", {"name": "Digests are late", "body": "Again."}), attempt_context)
     duplicate_name = CACHET.apply(access, UPDATE, attempt_context)
     assert "Use the incident ID instead" in duplicate_name.message
+    # Only the create call changed anything.
     assert len(simulators.effects("cachet")) == 1
 
 
@@ -191,6 +195,7 @@ def test_pagination_continues_while_next_link_exists(serve: Serve, attempt_conte
 
 
 def test_action_parameters_are_compatible_with_statuspage() -> None:
+    """A call written for Statuspage's required parameters and choices must also be valid for Cachet."""
     for name in ("create", "update", "resolve", "component_status"):
         cachet_params = {parameter.name: parameter for parameter in CACHET.action(name).parameters}
         statuspage_params = {parameter.name: parameter for parameter in STATUSPAGE.action(name).parameters}

@@ -60,6 +60,7 @@ def assert_well_formed(result: CheckResult, access: ConnectionConfig, log: list[
 
 
 def request_was_sent(log: list[str]) -> bool:
+    """Return True if the exchange log has a request line; those start with "→"."""
     return any(line.startswith("→") for line in log)
 
 
@@ -127,6 +128,7 @@ def test_unusable_response_never_passes_check(
 ) -> None:
     simulators.inject_fault(slug=check_case.slug, reads=None, times=100, location=forbidden_server.url, **fault)
     result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
+    # `holds` is None for "unknown". A check that judges the response itself may also report False.
     assert result.holds in ((None, False) if check_case.evaluates_response else (None,)), result.message
     assert result.value is None
     assert forbidden_server.requests == [], "redirects must not be followed"
@@ -149,6 +151,7 @@ def test_connection_reset_is_reported_not_raised(
 ) -> None:
     simulators.inject_fault("reset_before", slug=check_case.slug, reads=None, times=100)
     result = assert_well_formed(adapter.examine(access, check_case.call), access, log)
+    # The result is unknown (None), or failed for a check that judges the response itself.
     assert (result.holds, result.value) in ((None, None), (False if check_case.evaluates_response else None, None))
     assert [mark for mark, _ in result.readings] != ["done"]
 
@@ -169,6 +172,7 @@ def test_unreachable_provider_never_passes_check(
 ) -> None:
     unreachable_access = replace(access, base_url=unreachable_url)
     result = assert_well_formed(adapter.examine(unreachable_access, check_case.call), access, log)
+    # `holds` is None for "unknown". A check that judges the response itself may also report False.
     assert result.holds in ((None, False) if check_case.evaluates_response else (None,))
 
 
@@ -253,6 +257,7 @@ def test_value_is_compared_with_thresholds(check_case: CheckCase, adapter: Provi
 def test_invalid_window_or_missing_threshold_is_rejected(
     check_case: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
 ) -> None:
+    # A window just below the metric's resolution.
     short_window = declared_check.resolution_seconds / 60 * 0.9
     for call in (
         with_parameters(check_case.call, window_minutes=short_window),

@@ -20,6 +20,7 @@ def test_users_check_requests_only_the_count(connect: Connect, log: list[str]) -
 
 @pytest.mark.parametrize(("minimum", "holds"), [(40, True), (41, False)])
 def test_users_check_fails_below_minimum(minimum: int, holds: bool, connect: Connect) -> None:
+    """The simulator has 40 users."""
     result = CLERK.examine(connect("clerk"), ActionCall("users", {"at_least": minimum}))
     assert (result.holds, result.value) == (holds, 40.0)
     assert f"expected at least {minimum}" in result.message
@@ -48,6 +49,7 @@ def test_clerk_error_message_is_quoted(connect: Connect) -> None:
 def test_key_of_other_instance_fails_check(connect: Connect, log: list[str]) -> None:
     access = connect("clerk", settings={"instance": "development"})
     result = CLERK.examine(access, USERS)
+    # The mismatch is detected from the key itself, so no request is logged.
     assert (result.holds, log) == (False, [])
     assert "This key is for the production Clerk instance" in result.message
     assert ("error", "instance") in [(finding.level, finding.code) for finding in CLERK.check(access)]

@@ -121,6 +121,7 @@ def test_command_gets_literal_arguments_and_clean_environment(
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     args, variables = json.loads((tmp_path / "received.json").read_text())
     assert args == ["down", "--to", "add_invoices"]
+    # Python may add LC_CTYPE itself when it starts. SECRET_KEY must not be inherited.
     environment = {name: value for name, value in variables.items() if name != "LC_CTYPE"}
     assert environment == {
         "PATH": "/usr/local/bin:/usr/bin:/bin",
@@ -162,6 +163,7 @@ def test_missing_and_unexpected_arguments_are_rejected(
 def test_exit_code_and_output_tail_are_reported_without_secrets(
     allow: Allow, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext, log: list[str]
 ) -> None:
+    # The password in DATABASE_URL.
     secret = DATABASE_URL.split(":")[2].split("@")[0]
     allow(
         "tell",
@@ -291,6 +293,7 @@ def is_alive(pid: int) -> bool:
         except ProcessLookupError:
             return False
         stat = Path(f"/proc/{pid}/stat")  # Linux only: without an init, orphans stay zombies
+        # The process state follows the parenthesised command name; "Z" is a zombie.
         if stat.exists() and stat.read_text().rpartition(")")[2].split()[0] == "Z":
             return False
         time.sleep(0.01)
@@ -331,6 +334,7 @@ def test_safety_copy_runs_first_and_its_failure_blocks_command(
     allow("down", "open('order', 'a').write('down ')", copy_first="dump")
     assert runner.apply(access, command_call("down"), attempt_context).kind is OutcomeKind.SUCCEEDED
     assert (tmp_path / "order").read_text() == "dump down "
+    # airlock() returns the preview of a destructive call.
     preview = runner.airlock(access, command_call("down"))
     assert preview is not None
     assert preview.safety_copy == "“Dump the database” runs first. If the backup fails, the command does not run."
@@ -546,6 +550,7 @@ def test_configured_environment_variable_can_make_command_forbidden(
     attempt_context: AttemptContext,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    # `rails db:migrate` with VERSION=0 reverts every migration.
     monkeypatch.setitem(WORKSPACE_CONFIG["set"], "VERSION", "0")  # type: ignore[arg-type]
     allow("all", tool="rails", args=["db:migrate"])
     assert "never allowed" in runner.apply(access, command_call("all"), attempt_context).message
@@ -668,6 +673,7 @@ def test_read_only_command_can_be_used_as_check(
     runner: Provider,
     access: ConnectionConfig,
 ) -> None:
+    """The "status" command exits with 1. "nothing" is not declared read-only, so its result is unknown (None)."""
     allow(
         "status", "import sys; print('1 migration have not yet been applied'); sys.exit(1)", tool="prisma", reads=True
     )

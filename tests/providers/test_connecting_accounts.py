@@ -163,11 +163,13 @@ def test_replacing_credentials_clears_findings(team: Organisation, ada: Person, 
 
     replaced = lifecycle.replace_credentials(connection, by=ada, credentials={"token": "other"})
 
+    # The version is bumped, and check_ok=None means that the new credentials have not been checked.
     assert (replaced.version, replaced.check_ok, replaced.findings) == (2, None, [])
 
 
 def test_missing_encryption_key_is_reported_as_finding(team: Organisation, ada: Person, settings: Any) -> None:
     connection = create_connection(team, ada)
+    # A valid key, but not the one that encrypted the credentials.
     settings.ENCRYPTION_KEYS = ["MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="]
 
     checked_connection = lifecycle.check(connection, by=ada)

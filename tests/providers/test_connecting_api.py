@@ -50,6 +50,7 @@ def test_provider_list_describes_fields_and_actions(admin: Client) -> None:
     assert [field["name"] for field in vercel["settings"]] == ["project_id", "team_id"]
     assert [field["name"] for field in vercel["credentials"]] == ["token", "webhook_secret"]
     rollback = next(action for action in vercel["actions"] if action["name"] == "rollback")
+    # "class" is the action's idempotency class.
     assert (rollback["class"], rollback["risk"]) == ("A", "disruptive")
     assert rollback["params"]["deployment"]["required"] is True
 
@@ -64,6 +65,7 @@ def test_credentials_are_never_returned(admin: Client) -> None:
         SECRET not in response.content.decode() for response in (create_response, detail_response, list_response)
     )
     assert detail_response.json()["settings"] == {"project_id": "prj_1"}
+    # None: the connection has not been checked yet.
     assert detail_response.json()["check"]["ok"] is None
     assert list_response.json()["items"] == [detail_response.json()]
 

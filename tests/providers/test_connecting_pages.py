@@ -36,10 +36,12 @@ def admin(team: Organisation) -> Client:
 
 
 def page_text(response: Any) -> str:
+    """Return the response's HTML with whitespace collapsed."""
     return " ".join(response.content.decode().split())
 
 
 def build_form_data(simulators: Simulators, **overrides: str) -> dict[str, str]:
+    """Return valid form data for connecting to the Vercel simulator."""
     account = simulators.describe()["vercel"]
     fields = {f"settings_{name}": value for name, value in account["settings"].items()}
     fields |= {f"credentials_{name}": value for name, value in account["credentials"].items()}
@@ -129,6 +131,7 @@ def test_empty_credentials_form_is_rejected(admin: Client, webhook_connection: C
 def test_undecryptable_credentials_must_all_be_reentered(
     admin: Client, webhook_connection: Connection, settings: Any
 ) -> None:
+    # A valid key, but not the one that encrypted the credentials.
     settings.ENCRYPTION_KEYS = ["MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="]
     url = f"/connections/{webhook_connection.pk}/"
     assert "Leave a field blank to keep its current value" not in page_text(admin.get(url))
@@ -229,6 +232,7 @@ def test_removed_connection_is_hidden_and_its_credentials_erased(admin: Client) 
     admin.post(f"/connections/{connection.pk}/removal/")
     connection.refresh_from_db()
     assert connection.encrypted_credentials == ""
+    # Ignore the success message, which names the connection.
     assert "Old Slack" not in page_text(admin.get("/connections/")).replace("“Old Slack” removed", "")
     assert admin.get(f"/connections/{connection.pk}/").status_code == 404
     assert ConnectionFactory(organisation=connection.organisation, name="Old Slack").pk, "the name can be reused"

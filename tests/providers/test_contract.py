@@ -106,6 +106,7 @@ def test_applied_action_is_observed_and_verified(
         assert before.seen is after.seen is ObservedState.UNREADABLE
     assert_no_secrets(outcome, access)
     assert redact("\n".join(log), extract_secrets(access.credentials)) == "\n".join(log)
+    # Request lines in the exchange log start with "→".
     assert any(line.startswith("→") for line in log)
 
 
@@ -118,6 +119,7 @@ def test_preparatory_request_is_followed_by_main_request(
     attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    # The first apply sends only the preparatory request; the second sends the main one.
     for kind in (OutcomeKind.RETRY_LATER, OutcomeKind.SUCCEEDED):
         assert adapter.apply(access, action_case.call, attempt_context).kind is kind
         wait_for_effect(simulators, action_case)
@@ -134,6 +136,7 @@ def test_observation_is_read_only_and_stable(
     simulators: Simulators,
 ) -> None:
     planned = adapter.observe(access, action_case.call)
+    # `identity` is the state that drift detection compares; an unobservable action has none.
     assert adapter.observe(access, action_case.call, attempt_context).identity == planned.identity
     assert bool(planned.identity) is action_case.observable
     assert not planned.in_progress

@@ -149,6 +149,7 @@ def test_import_restores_snapshot_and_discards_later_writes(
     simulators.run_action("convex", "write", organisation="derrimut", table="users", count=4)
     outcome = convex.apply(access, IMPORT, attempt_context)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
+    # The snapshot has 5 users, and 4 were added since. Its 8 documents are those 5 plus 3 memberships.
     assert get_document_counts(simulators)["users"] == 9, "no data is removed while the import runs"
     assert convex.verify(access, IMPORT, attempt_context).proof is VerificationStatus.NOT_YET
     simulators.advance(30)
@@ -166,6 +167,7 @@ def test_import_mode_decides_whether_extra_tables_are_kept(
     attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
+    """`remaining_count` is the size of a table that the snapshot lacks; None means that the table was removed."""
     simulators.run_action("convex", "write", organisation="derrimut", table="invoices", count=2)
     call = ActionCall("import_snapshot", {"snapshot": OLD_SNAPSHOT, "mode": mode})
     assert convex.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
@@ -210,6 +212,7 @@ def test_unfinished_export_is_not_a_safety_copy(
 def test_snapshot_older_than_step_does_not_satisfy_export(
     convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
+    """An export counts only if it is newer than the baseline readings that the step took beforehand."""
     for call in (ActionCall("export_snapshot", {}), ActionCall("export_snapshot", {"max_age_minutes": 1440})):
         first_attempt = replace(attempt_context, baseline_readings=None)
         assert convex.apply(access, call, first_attempt).kind is OutcomeKind.SUCCEEDED
@@ -307,6 +310,7 @@ def test_large_snapshot_is_uploaded_in_parts(
     monkeypatch.setattr(snapshot_import, "PART_BYTES", 100)
     assert convex.apply(access, IMPORT, attempt_context).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
+    # All five of the snapshot's users were imported.
     assert get_document_counts(simulators)["users"] == 5
 
 
@@ -384,6 +388,7 @@ MALFORMED_RESPONSES: list[tuple[str, Responder]] = [
 )
 def test_malformed_response_gives_unknown_result(respond: Responder, convex: Provider, serve: Serve) -> None:
     access = ConnectionConfig(serve(respond).url, SETTINGS, CREDENTIALS)
+    # holds=None means that the result is unknown.
     assert convex.examine(access, ActionCall("query", {"function": "a:b"})).holds is None
 
 

@@ -36,6 +36,7 @@ def test_rotated_ciphertext_does_not_need_old_key(settings: Settings) -> None:
     token = credentials.encrypt([1, 2], "connection:1")
     settings.ENCRYPTION_KEYS = [NEW, OLD]
     rotated = credentials.rotate(token)
+    # The setting also accepts a comma-separated string. Only the new key remains.
     settings.ENCRYPTION_KEYS = f"{NEW},"
     assert credentials.decrypt(rotated, "connection:1") == [1, 2]
     for operation in (lambda: credentials.decrypt(token, "connection:1"), lambda: credentials.rotate(token)):

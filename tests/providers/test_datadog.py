@@ -94,8 +94,10 @@ def test_custom_metric_uses_requested_aggregation(
 
 
 def test_window_ends_a_minute_ago_on_interval_boundary() -> None:
+    # Now is 30 seconds into minute 10,000, so the five-minute window covers minutes 9,994 to 9,999.
     time_window = build_window(5, now=10_000 * 60 + 30)
     assert (time_window.since, time_window.until, time_window.interval) == (9_994 * 60, 9_999 * 60, 60)
+    # A three-day window uses five-minute points.
     assert build_window(3 * 1440, now=time.time()).interval == 300
 
 
@@ -136,6 +138,7 @@ def test_unusable_series_gives_unknown_result(datadog: Provider, serve: Serve, s
 
 
 def test_null_points_are_ignored(datadog: Provider, serve: Serve) -> None:
+    # Each point is (minutes ago, value). The average of 10 and 20 is 15.
     source = SeriesResponder((4, 10), (3, None), (2, 20), (1, None))
     result = run_check(
         datadog, ConnectionConfig(serve(source).url, {}, CREDENTIALS), "value", query="avg:a{*}", below=16
@@ -152,6 +155,7 @@ def test_query_includes_service_and_rejects_unsafe_name(datadog: Provider, serve
     assert hits == "sum:trace.next.request.hits{service:shop,env:production}.as_count().rollup(sum, 60)"
     assert "trace.next.request.errors" in errors
     assert run_check(datadog, ConnectionConfig(url, {"service": "a} or {b"}, CREDENTIALS), "error_rate").holds is None
+    # No query was sent for the unsafe name.
     assert len(source.queries) == 2
 
 

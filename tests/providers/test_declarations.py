@@ -60,6 +60,7 @@ def test_names_are_unique_and_kinds_are_known(provider: Provider) -> None:
 def test_provider_with_checks_implements_examine(provider: Provider) -> None:
     assert bool(provider.checks) is (type(provider).examine is not Provider.examine)
     for check in provider.checks:
+        # Only a metric check may declare a resolution.
         assert bool(check.resolution_seconds) <= check.is_metric, check.name
 
 

@@ -128,5 +128,6 @@ def submit_connection_form(client: Client, base_url: str) -> None:
     assert "PEM kept" in page
     assert "MIIEvQIBADANBgkqhkiG9w0BAQ" not in page
     assert "tok-canary" not in page
+    # The field's help text also mentions X-Team, so remove that first.
     assert "X-Team" not in page.replace("For example {&quot;X-Team&quot;", "")
     assert client.post("/connections/new/foreign/", form_data).status_code == 302

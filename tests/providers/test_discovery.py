@@ -40,6 +40,7 @@ def test_joined_channels_are_listed_first(connect: Any) -> None:
     channels = get_provider("slack").places(without_settings(connect("slack")))  # type: ignore[attr-defined]
     assert channels[0].name.startswith("#")
     assert channels[0].settings["channel"].startswith("C")
+    # Only channels that the bot has not joined have a qualifier.
     assert channels[0].qualifier == ""
 
 

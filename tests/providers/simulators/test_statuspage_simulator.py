@@ -37,6 +37,7 @@ def test_each_post_creates_new_incident(page: StatuspageClient, simulators: Simu
     assert {"id", "name", "status", "impact", "components", "incident_updates", "shortlink", "metadata"} <= set(
         first_response.json()
     )
+    # The "look" action returns the page's state; "mails" counts the emails sent to subscribers.
     page_state = simulators.run_action("statuspage", "look", organisation="motion-mavericks")
     assert page_state["mails"] == 2
 
@@ -123,6 +124,7 @@ def test_component_status_is_read_and_updated(page: StatuspageClient, simulators
     assert page("PATCH", path, {"component": {"status": "under_maintenance"}}).json()["status"] == "under_maintenance"
     assert page("GET", path).json()["status"] == "under_maintenance"
     assert page("PATCH", path, {"component": {"status": "gone"}}).status == 422
+    # The invalid update had no effect.
     assert len(simulators.effects("statuspage")) == 1
 
 

@@ -57,6 +57,7 @@ def test_restore_can_fail_or_never_finish(supabase: Supabase, simulators: Simula
 
 @pytest.mark.parametrize("seconds_ago", [8 * 86400, 10, -60])
 def test_timestamp_outside_window_is_rejected(supabase: Supabase, seconds_ago: float) -> None:
+    """The targets are too old, too recent and in the future."""
     window = supabase("GET", "/database/backups").json()["physical_backup_data"]
     target_time = time.time() - seconds_ago
     assert not window["earliest_physical_backup_date_unix"] <= target_time <= window["latest_physical_backup_date_unix"]
@@ -92,6 +93,7 @@ def test_health_requires_service_names(supabase: Supabase) -> None:
 
 
 def test_resuming_paused_project_does_not_restore_data(supabase: Supabase, simulators: Simulators) -> None:
+    # /restore resumes a paused project. A point-in-time restore is rejected while the project is paused.
     assert supabase("POST", "/pause").status == 200
     assert supabase.get_status() == "INACTIVE"
     assert supabase.restore().status == 400

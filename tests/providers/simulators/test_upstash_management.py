@@ -13,6 +13,7 @@ DATABASE = "db-derrimut"
 
 @pytest.fixture
 def auth_headers(simulators: Simulators) -> dict[str, str]:
+    """Basic auth headers for Derrimut's Upstash management account."""
     management = simulators.describe()["upstash"]["organisations"]["derrimut"]["objects"]["management"]
     credentials = base64.b64encode(f"{management['email']}:{management['key']}".encode()).decode()
     return {"Authorization": f"Basic {credentials}"}
@@ -21,6 +22,7 @@ def auth_headers(simulators: Simulators) -> dict[str, str]:
 def call_api(
     simulators: Simulators, headers: dict[str, str], path: str, data: Any = None, method: str = ""
 ) -> RawResponse:
+    """Call the management API under /v2/redis/. The method defaults to POST with `data`, and GET without."""
     verb = method or ("GET" if data is None else "POST")
     return send_request(f"{simulators.get_url('upstash')}/v2/redis/{path}", verb, headers=headers, data=data)
 

@@ -65,6 +65,7 @@ def test_connection_reset_after_effect_makes_cli_retry_and_fail(cli: VercelCli, 
     result = cli("rollback", PREVIOUS, "--yes")
     assert result.code == 1, result.output
     entries = simulators.journal("vercel")
+    # The first request took effect but got no response; the CLI's retry then conflicted with it.
     assert [(entry["status"], len(entry["effects"])) for entry in entries] == [(None, 1), (409, 0)]
 
 
@@ -72,6 +73,7 @@ def test_alias_is_listed_and_set(cli: VercelCli, simulators: Simulators) -> None
     assert "portal.motion-mavericks.example" in cli("alias", "ls").output
     result = cli("alias", "set", PREVIOUS, "api.motion-mavericks.example")
     assert result.code == 0, result.output
+    # Of the three production aliases, only the API's has moved.
     assert Vercel(simulators).list_live_deployments() == [LIVE, LIVE, PREVIOUS]
 
 

@@ -24,6 +24,7 @@ def test_encrypted_value_needs_decrypt_and_sensitive_is_never_returned(vercel: V
     decrypted = {
         variable["key"]: variable for variable in vercel("GET", f"{ENV}?target=production&decrypt=true").json()["envs"]
     }
+    # The seeded value is "2"; MAIL_API_KEY is a sensitive variable.
     assert hidden["SHARE_SIGNING_KEY_ID"]["value"] != "2"
     assert hidden["SHARE_SIGNING_KEY_ID"]["decrypted"] is False
     assert decrypted["SHARE_SIGNING_KEY_ID"]["value"] == "2"

@@ -15,6 +15,7 @@ def test_rollback_returns_empty_201_before_aliases_move(vercel: Vercel) -> None:
     response = vercel.rollback(PREVIOUS)
     assert (response.status, response.body) == (201, b"")
     assert vercel.get_alias_job()["jobStatus"] == "pending"
+    # One entry for each of the three production aliases.
     assert vercel.list_live_deployments() == [LIVE, LIVE, LIVE]
 
 
@@ -94,6 +95,7 @@ def test_push_after_rollback_is_staged_until_promoted(vercel: Vercel, simulators
     assert vercel("POST", f"/v10/projects/prj_portal/promote/{pushed['deployment']}").status == 201
     simulators.advance(7)
     assert vercel.list_live_deployments() == [pushed["deployment"]] * 3
+    # The promotion lifted the pin, so the next push goes live by itself.
     assert "rollbackDescription" not in vercel.get_project()
     next_push = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.2")
     assert vercel.list_live_deployments() == [next_push["deployment"]] * 3
@@ -137,6 +139,7 @@ def test_deployment_list_is_filtered_and_paginated(vercel: Vercel) -> None:
     next_page = vercel(
         "GET", f"/v6/deployments?projectId=prj_portal&limit=1&until={first_page['pagination']['next']}"
     ).json()
+    # The seeded deployment that precedes OLDER.
     assert next_page["deployments"][0]["uid"] == "dpl_5Bn1mXcD"
     failed = vercel("GET", "/v6/deployments?state=ERROR").json()["deployments"]
     assert [deployment["uid"] for deployment in failed] == ["dpl_3Er8uFaP"]
@@ -146,6 +149,7 @@ def test_alias_reassignment_returns_previous_deployment(vercel: Vercel) -> None:
     body = {"alias": "api.motion-mavericks.example"}
     response = vercel("POST", f"/v2/deployments/{PREVIOUS}/aliases", body)
     assert (response.status, response.json()["oldDeploymentId"]) == (200, LIVE)
+    # Repeating the assignment conflicts. Only the API's alias, the last of the three, has moved.
     assert vercel("POST", f"/v2/deployments/{PREVIOUS}/aliases", body).status == 409
     assert vercel.list_live_deployments() == [LIVE, LIVE, PREVIOUS]
 
@@ -191,4 +195,5 @@ def test_manual_move_during_job_moves_all_aliases(simulators: Simulators) -> Non
         "live": other_deployment
     }
     assert vercel.list_live_deployments() == [other_deployment] * 3
+    # The manual move ended the job, so a new rollback is accepted.
     assert vercel.rollback(PREVIOUS).status == 201
