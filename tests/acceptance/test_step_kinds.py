@@ -60,7 +60,7 @@ def test_unobservable_call_with_lost_response_is_never_repeated(make_world: Call
 
 def test_failed_step_with_compensate_reverts_earlier_changes(world: World) -> None:
     # Step 1 turns two flags off; step 2, the hosting rollback, is refused and triggers compensation.
-    world.vercel.inject_fault("403", times=9)
+    world.vercel.inject_fault("422", times=9)
     final_rollback = world.people.commander.wait_for_rollback(world.start("put-back"))
     assert final_rollback["state"] == "failed", describe_rollback(final_rollback)
     assert final_rollback["compensated"] == [1]

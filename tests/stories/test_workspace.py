@@ -7,6 +7,9 @@ from playwright.sync_api import expect
 from tests.stories.cast import DemoUsers, fits_viewport_width
 
 DRAFT = "Checking the CDN logs."
+# One evaluation, because a live update can replace the next step between two calls.
+GAP_ABOVE_ACTION_BAR_JS = """() => document.querySelector(".toolbar-actions").getBoundingClientRect().top
+    - document.querySelector(".next").getBoundingClientRect().bottom"""
 
 
 def test_main_actions_are_on_first_screen_and_draft_survives(cast: DemoUsers) -> None:
@@ -15,10 +18,8 @@ def test_main_actions_are_on_first_screen_and_draft_survives(cast: DemoUsers) ->
     page.get_by_role("link", name="Share links fail for agencies").first.click()
     action_bar = page.locator(".toolbar-actions")
     expect(action_bar).to_be_in_viewport(ratio=1)
-    next_step_box, bar_box = page.locator(".next").bounding_box(), action_bar.bounding_box()
-    assert next_step_box
-    assert bar_box
-    assert next_step_box["y"] + next_step_box["height"] <= bar_box["y"]
+    expect(page.locator(".next")).to_be_visible()
+    assert page.evaluate(GAP_ABOVE_ACTION_BAR_JS) >= 0
     assert fits_viewport_width(page)
 
     action_bar.get_by_role("link", name="Add note").click()
