@@ -36,12 +36,12 @@ class EffectSummary:
     """
 
     applied: Sequence[int]
-    partly: Sequence[int]
+    partially_applied: Sequence[int]
     unclear: Sequence[int]
     in_flight: Sequence[InFlightRequest]
     skipped: Sequence[int]
-    undo_unseen: Sequence[int]
-    put_back: Sequence[int]
+    undo_unverified: Sequence[int]
+    undone: Sequence[int]
     not_applied: Sequence[int]
     unverified: Sequence[int] = ()
 
@@ -56,12 +56,12 @@ class EffectSummary:
         reconciling = [request.position for request in self.in_flight if not request.until]
         groups = (
             ("sent, not yet verified", self.unverified),
-            ("partially completed", self.partly),
+            ("partially completed", self.partially_applied),
             ("outcome unknown", self.unclear),
             ("checking outcome", reconciling),
             ("skipped", self.skipped),
-            ("undo requested, not yet verified", self.undo_unseen),
-            ("undone", self.put_back),
+            ("undo requested, not yet verified", self.undo_unverified),
+            ("undone", self.undone),
             ("not completed", self.not_applied),
         )
         group_facts = [(label, format_steps(positions), None) for label, positions in groups if positions]
@@ -69,7 +69,7 @@ class EffectSummary:
         return [("completed", format_steps(verified) if verified else "none", None), *group_facts, *running_facts]
 
 
-GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", "not_applied")
+GROUPS = ("applied", "partially_applied", "unclear", "skipped", "undo_unverified", "undone", "not_applied")
 
 
 def summarise_effects(steps: Iterable[Step]) -> EffectSummary:
@@ -92,12 +92,12 @@ def as_json(summary: EffectSummary) -> dict[str, Any]:
     """Serialize the summary for the API."""
     return {
         "applied": summary.applied,
-        "partly_applied": summary.partly,
+        "partly_applied": summary.partially_applied,
         "unclear": summary.unclear,
         "in_flight": [{"position": request.position, "until": request.until} for request in summary.in_flight],
         "skipped": summary.skipped,
-        "undo_unseen": summary.undo_unseen,
-        "put_back": summary.put_back,
+        "undo_unseen": summary.undo_unverified,
+        "put_back": summary.undone,
         "not_applied": summary.not_applied,
     }
 
@@ -130,17 +130,17 @@ def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
     if step.state == "skipped":
         return "skipped"
     if step.compensated:
-        return "put_back"
+        return "undone"
     if any(
         attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
     ):
-        return "undo_unseen"
+        return "undo_unverified"
     if step.state == "succeeded" or step.applied_at:
         return "applied"
     applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
     if any(attempt.state == AttemptState.CONFLICT and attempt.part not in applied_parts for attempt in attempts):
         return "unclear"
-    return "partly" if applied_parts or any(attempt.is_partial for attempt in attempts) else "not_applied"
+    return "partially_applied" if applied_parts or any(attempt.is_partial for attempt in attempts) else "not_applied"
 
 
 NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})

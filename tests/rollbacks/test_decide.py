@@ -163,7 +163,7 @@ def test_unapproved_step_never_begins(kind: str, approval_state: str, before: li
 
 
 def test_rejected_step_approval_compensates_and_fails_with_reason() -> None:
-    succeeded_step = make_step(1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"))
+    succeeded_step = make_step(1, "succeeded", is_undoable=True, attempts=make_attempts("succeeded"))
     rejected_step = make_step(2, "pending", approval_state="refused", message="Rejected by Tess.")
     assert decide(make_run(succeeded_step, rejected_step, compensating=True), NOW) == Undo(1, "")
     compensated_step = replace(succeeded_step, compensated=True)
@@ -205,7 +205,7 @@ def test_optional_step_is_retried_until_deadline() -> None:
 def test_failed_compensation_needs_operator() -> None:
     rejected_attempts = {"": [AttemptSnapshot(1, "rejected", message="No.")]}
     stuck_step = make_step(
-        1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"), put_back=rejected_attempts
+        1, "succeeded", is_undoable=True, attempts=make_attempts("succeeded"), undo_attempts=rejected_attempts
     )
     assert decide(make_run(stuck_step, make_step(2, "failed"), compensating=True), NOW) == AskOperator(1, "No.")
     retried_step = replace(stuck_step, last_reviewed_attempt=1)
@@ -218,7 +218,7 @@ def test_parts_are_applied_sequentially() -> None:
 
 
 def test_compensation_runs_in_reverse_order() -> None:
-    applied_fields = {"can_be_put_back": True, "attempts": make_attempts("succeeded")}
+    applied_fields = {"is_undoable": True, "attempts": make_attempts("succeeded")}
     steps = (
         make_step(1, "succeeded", **applied_fields),
         make_step(2, "succeeded", **applied_fields),
@@ -226,7 +226,7 @@ def test_compensation_runs_in_reverse_order() -> None:
     )
     assert decide(make_run(*steps), NOW) == StartCompensation()
     assert decide(make_run(*steps, compensating=True), NOW) == Undo(2, "")
-    reverted_step = make_step(2, "succeeded", put_back=make_attempts("succeeded"), **applied_fields)
+    reverted_step = make_step(2, "succeeded", undo_attempts=make_attempts("succeeded"), **applied_fields)
     assert decide(make_run(steps[0], reverted_step, steps[2], compensating=True), NOW) == VerifyUndo(2)
     compensated_steps = [
         make_step(1, "succeeded", compensated=True, **applied_fields),

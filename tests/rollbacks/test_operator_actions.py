@@ -317,12 +317,12 @@ def test_step_positions_are_formatted_as_ranges(scenario: Any) -> None:
     sent_at = scenario.incident.started_at
     progress = EffectSummary(
         applied=[1, 2],
-        partly=[],
+        partially_applied=[],
         unclear=[],
         in_flight=[InFlightRequest(3, until=sent_at), InFlightRequest(4, until=None)],
         skipped=[],
-        undo_unseen=[],
-        put_back=[],
+        undo_unverified=[],
+        undone=[],
         not_applied=[5],
     )
     assert progress.facts == [

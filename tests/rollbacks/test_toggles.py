@@ -114,7 +114,7 @@ FAILED_STEP = make_step(2, "failed", message="refused")
         ),
         (
             make_run(
-                make_on_step(attempts=make_attempts("succeeded"), can_be_put_back=True),
+                make_on_step(attempts=make_attempts("succeeded"), is_undoable=True),
                 FAILED_STEP,
                 make_off_step(),
                 compensating=True,

@@ -83,16 +83,16 @@ class HistoryReplay:
             environment, hosted = services.create_production(spec, self.portal, simulators, releases)
             self.environment_ids[spec.slug], self.hosted_deployments[spec.slug] = environment.pk, hosted
 
-    def _release(self, release: data.PastRelease, at: datetime) -> None:
+    def _release(self, release: data.PastRelease, timestamp: datetime) -> None:
         environment = self._get_environment(release.service)
         hosted = self.hosted_deployments[release.service][release.version]
         is_suspect = any(
             incident.rollback
             and incident.service == release.service
-            and at <= self._get_time(incident) < at + 10 * MINUTE
+            and timestamp <= self._get_time(incident) < timestamp + 10 * MINUTE
             for incident in data.INCIDENTS
         )
-        with backdated(at):
+        with backdated(timestamp):
             deployment = deployments.register_deployment(
                 environment,
                 by=SYSTEM,
@@ -101,7 +101,7 @@ class HistoryReplay:
                 commit=hosted["commit"],
                 author=hosted["author"],
                 summary=release.summary,
-                deployed_at=at,
+                deployed_at=timestamp,
                 good=None if is_suspect else True,
                 preview_reviewed=True,
             )
@@ -134,40 +134,40 @@ class HistoryReplay:
         self.schedule.append((resolved_at, partial(self._resolve, incident, past)))
         self.schedule.append((resolved_at + timedelta(hours=22), partial(self._close, incident, past)))
 
-    def _post_update(self, incident: Incident, text: str, phase: str, at: datetime) -> None:
-        with backdated(at):
+    def _post_update(self, incident: Incident, text: str, phase: str, timestamp: datetime) -> None:
+        with backdated(timestamp):
             update = updates.post_update(
                 incident, by=self.commander, audience=Visibility.PUBLIC, text=text, phase=phase
             )
-        Update.objects.filter(pk=update.pk).update(created_at=at, routed_at=at, mailed_at=at)
+        Update.objects.filter(pk=update.pk).update(created_at=timestamp, routed_at=timestamp, mailed_at=timestamp)
 
-    def _resolve(self, incident: Incident, past: data.PastIncident, at: datetime) -> None:
-        with backdated(at):
+    def _resolve(self, incident: Incident, past: data.PastIncident, timestamp: datetime) -> None:
+        with backdated(timestamp):
             incidents.resolve(incident, by=self.commander)
-        self._post_update(incident, past.updates[2], IncidentState.RESOLVED, at)
+        self._post_update(incident, past.updates[2], IncidentState.RESOLVED, timestamp)
 
-    def _close(self, incident: Incident, past: data.PastIncident, at: datetime) -> None:
+    def _close(self, incident: Incident, past: data.PastIncident, timestamp: datetime) -> None:
         """Publish the post-mortem, if there is one, and close the incident."""
         incident.refresh_from_db()
         if past.postmortem:
-            with backdated(at):
+            with backdated(timestamp):
                 postmortem = postmortems.start(incident, by=self.commander)
-            with backdated(at + 50 * MINUTE):
+            with backdated(timestamp + 50 * MINUTE):
                 revision = postmortems.revise(postmortem, by=self.commander, based_on=1, changes=past.postmortem)
-            with backdated(at + 80 * MINUTE):
+            with backdated(timestamp + 80 * MINUTE):
                 postmortems.review(postmortem, by=self.people["technical-lead"], number=revision.number)
                 postmortems.publish(postmortem, by=self.commander, number=revision.number)
-        with backdated(at + 90 * MINUTE):
+        with backdated(timestamp + 90 * MINUTE):
             incidents.close(incident, by=self.commander)
 
-    def _hold_drill(self, past: data.PastDrill, at: datetime) -> None:
+    def _hold_drill(self, past: data.PastDrill, timestamp: datetime) -> None:
         playbook = Playbook.objects.get(organisation=self.organisation, slug=past.playbook)
         staging, leader = self.portal.service.environments.get(kind="staging"), self.people[past.leader]
-        with backdated(at), timezone.override(at.tzinfo):
+        with backdated(timestamp), timezone.override(timestamp.tzinfo):
             drill = drills.start(playbook, by=leader, environment=staging)
         assert drill.incident is not None
-        _backdate_declaration(drill.incident, at)
-        with backdated(at + past.duration_minutes * MINUTE):
+        _backdate_declaration(drill.incident, timestamp)
+        with backdated(timestamp + past.duration_minutes * MINUTE):
             drills.close(drill, by=leader, outcome=past.outcome, lessons=past.lessons)
             incidents.close(drill.incident, by=self.commander)
 

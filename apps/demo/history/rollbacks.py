@@ -35,30 +35,32 @@ PLAYBOOK = "instant-rollback"
 REJECTION_STATUS, REJECTION_MESSAGE = 409, "Another promotion is in progress for this project"
 
 
-def replay_rollback(incident: Incident, people: Mapping[str, Person], at: datetime, result: RollbackResult) -> None:
-    """Propose a rollback to the last good release at `at`, approve it, and record a run that ends with `result`."""
+def replay_rollback(
+    incident: Incident, people: Mapping[str, Person], timestamp: datetime, result: RollbackResult
+) -> None:
+    """Propose a rollback to the last good release at `timestamp`, approve it, and record a run that ends with `result`."""
     revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
     assert revision is not None
-    with backdated(at):
+    with backdated(timestamp):
         target = proposals.select_target(incident, revision, None)
         proposal = proposals.prepare(
             incident, by=people["on-call-engineer"], revision=revision, target=target, inputs={}
         )
-    approved_at = at + timedelta(seconds=50 + 37 * (incident.number % 5))
+    approved_at = timestamp + timedelta(seconds=50 + 37 * (incident.number % 5))
     with transaction.atomic():  # no worker may see the run before it has ended
-        with django_clock_at(at):  # Postgres compares the request's expiry with the real time
+        with django_clock_at(timestamp):  # Postgres compares the request's expiry with the real time
             run = proposals.propose(*proposal)
-        _backdate_proposal(run, at)
+        _backdate_proposal(run, timestamp)
         with backdated(approved_at):
             _approve(run, people)
         _replay_run(Rollback.objects.get(pk=run.pk), approved_at, result)
 
 
-def _backdate_proposal(run: Rollback, at: datetime) -> None:
+def _backdate_proposal(run: Rollback, timestamp: datetime) -> None:
     approval_request = run.approval_request
-    due_at = approval_request.due_at and at + (approval_request.due_at - approval_request.requested_at)
-    ApprovalRequest.objects.filter(pk=approval_request.pk).update(requested_at=at, due_at=due_at)
-    Rollback.objects.filter(pk=run.pk).update(proposed_at=at)
+    due_at = approval_request.due_at and timestamp + (approval_request.due_at - approval_request.requested_at)
+    ApprovalRequest.objects.filter(pk=approval_request.pk).update(requested_at=timestamp, due_at=due_at)
+    Rollback.objects.filter(pk=run.pk).update(proposed_at=timestamp)
 
 
 def _approve(run: Rollback, people: Mapping[str, Person]) -> None:
@@ -68,35 +70,35 @@ def _approve(run: Rollback, people: Mapping[str, Person]) -> None:
         lifecycle.vote(run, by=approver, decision="approve", plan_hash=run.plan_hash)
 
 
-def _replay_run(run: Rollback, at: datetime, result: RollbackResult) -> None:
+def _replay_run(run: Rollback, timestamp: datetime, result: RollbackResult) -> None:
     with connection.cursor() as cursor:
         cursor.execute("SELECT set_config('app.fence', %s, true)", [str(run.fence)])
-    with backdated(at):
+    with backdated(timestamp):
         transition_run(run, RollbackState.RUNNING)
         _record(events.RUN_STARTED, run, title=run_end.get_title(run))
     for step in run.steps.all():
-        at = _replay_step(run, step, at + timedelta(seconds=1), result)
+        timestamp = _replay_step(run, step, timestamp + timedelta(seconds=1), result)
         if step.state == StepState.FAILED:
             break
-    with backdated(at):
+    with backdated(timestamp):
         _finish(run, succeeded=result == "succeeded")
 
 
-def _replay_step(run: Rollback, step: Step, at: datetime, result: RollbackResult) -> datetime:
-    """Run one step from `at`, and return when it ended."""
+def _replay_step(run: Rollback, step: Step, timestamp: datetime, result: RollbackResult) -> datetime:
+    """Run one step from `timestamp`, and return when it ended."""
     cause = _build_rejection(run, step) if result == "request_rejected" else None
-    with backdated(at):
+    with backdated(timestamp):
         transition_step(step, StepState.RUNNING)
         _record(events.STEP_STARTED, run, position=step.position, name=step.name, provider=step.provider)
         if step.kind == "action":
-            _replay_attempt(run, step, at, cause)
+            _replay_attempt(run, step, timestamp, cause)
     if cause:
         failure, seconds = causes.describe(cause), 1.0
     elif step.kind == "check" and result == "check_failed":
         failure, seconds = "GET / returned 503, expected 200.", step.timeout_seconds
     else:
         failure, seconds = "", step.typical_seconds * (0.8 + 0.15 * (run.number % 4)) + 1
-    ended_at = at + timedelta(seconds=seconds)
+    ended_at = timestamp + timedelta(seconds=seconds)
     with backdated(ended_at):
         if failure:
             transition_step(step, StepState.FAILED, message=failure, cause=cause)
@@ -119,7 +121,7 @@ def _build_rejection(run: Rollback, step: Step) -> causes.Cause:
     }
 
 
-def _replay_attempt(run: Rollback, step: Step, at: datetime, cause: causes.Cause | None) -> None:
+def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: causes.Cause | None) -> None:
     key = sha256(str(step.pk).encode()).hexdigest()
     attempt = Attempt.objects.create(
         organisation_id=run.organisation_id,
@@ -130,8 +132,8 @@ def _replay_attempt(run: Rollback, step: Step, at: datetime, cause: causes.Cause
         fence=run.fence,
         idempotency_key=key,
         request_digest=key,
-        intended_at=at,
-        send_before=at,
+        intended_at=timestamp,
+        send_before=timestamp,
         cause=cause,
     )
     _record(events.ATTEMPT_INTENDED, run, position=step.position, name=step.name, provider="Vercel", number=1)
@@ -144,7 +146,7 @@ def _replay_attempt(run: Rollback, step: Step, at: datetime, cause: causes.Cause
         transition_step(step, StepState.VERIFYING)
 
 
-def _complete_step(run: Rollback, step: Step, at: datetime) -> None:
+def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
     if step.kind == "check":
         message = "GET / returned 200."
     elif step.action == "rollback":
@@ -153,7 +155,10 @@ def _complete_step(run: Rollback, step: Step, at: datetime) -> None:
     else:
         message = f"{run.previous} no longer serves active sessions."
     if step.kind == "action":
-        step.indicators = {**step.indicators, "serving": {"state": "done", "text": message, "at": at.isoformat()}}
+        step.indicators = {
+            **step.indicators,
+            "serving": {"state": "done", "text": message, "at": timestamp.isoformat()},
+        }
     step.proof = [{"mark": "done", "text": message}]
     transition_step(step, StepState.SUCCEEDED, message=message)
 

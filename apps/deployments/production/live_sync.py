@@ -183,14 +183,14 @@ def refresh_host_timestamps(reports: Mapping[Any, HostReport]) -> None:
         return
     with connection.cursor() as cursor:
         cursor.execute(
-            """WITH said AS (SELECT * FROM unnest(%s::uuid[], %s::timestamptz[], %s::timestamptz[], %s::text[])
-                               AS said (id, asked_at, at, written)),
-                    free AS (SELECT e.id FROM deployments_environment e JOIN said USING (id)
-                             WHERE e.live_by = %s AND e.live_seen_at <= said.asked_at
+            """WITH report AS (SELECT * FROM unnest(%s::uuid[], %s::timestamptz[], %s::timestamptz[], %s::text[])
+                               AS report (id, requested_at, at, at_text)),
+                    unlocked AS (SELECT e.id FROM deployments_environment e JOIN report USING (id)
+                             WHERE e.live_by = %s AND e.live_seen_at <= report.requested_at
                              FOR NO KEY UPDATE OF e SKIP LOCKED)
                UPDATE deployments_environment e
-               SET live_seen_at = said.at, host_says = jsonb_set(e.host_says, '{at}', to_jsonb(said.written))
-               FROM said JOIN free USING (id) WHERE e.id = said.id""",
+               SET live_seen_at = report.at, host_says = jsonb_set(e.host_says, '{at}', to_jsonb(report.at_text))
+               FROM report JOIN unlocked USING (id) WHERE e.id = report.id""",
             [
                 list(reports),
                 [report.requested_at for report in reports.values()],
@@ -242,14 +242,14 @@ def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
     """Update the last-seen time for unchanged public URL reports in one statement, skipping locked rows."""
     with connection.cursor() as cursor:
         cursor.execute(
-            """WITH told AS (SELECT * FROM unnest(%s::uuid[], %s::text[], %s::timestamptz[], %s::text[])
-                               AS told (id, version, at, written)),
-                    free AS (SELECT e.id FROM deployments_environment e JOIN told USING (id)
-                             WHERE e.address_says->>'version' = told.version FOR NO KEY UPDATE OF e SKIP LOCKED)
+            """WITH report AS (SELECT * FROM unnest(%s::uuid[], %s::text[], %s::timestamptz[], %s::text[])
+                               AS report (id, version, at, at_text)),
+                    unlocked AS (SELECT e.id FROM deployments_environment e JOIN report USING (id)
+                             WHERE e.address_says->>'version' = report.version FOR NO KEY UPDATE OF e SKIP LOCKED)
                UPDATE deployments_environment e
-               SET address_says = jsonb_set(e.address_says, '{at}', to_jsonb(told.written)),
-                   live_seen_at = CASE WHEN e.live_by = %s THEN told.at ELSE e.live_seen_at END
-               FROM told JOIN free USING (id) WHERE e.id = told.id""",
+               SET address_says = jsonb_set(e.address_says, '{at}', to_jsonb(report.at_text)),
+                   live_seen_at = CASE WHEN e.live_by = %s THEN report.at ELSE e.live_seen_at END
+               FROM report JOIN unlocked USING (id) WHERE e.id = report.id""",
             [
                 [environment.pk for environment, _, _ in reports],
                 [version for _, version, _ in reports],

@@ -47,7 +47,7 @@ BACKOFF_SECONDS = (1.0, 2.0, 4.0, 8.0, 16.0)
 def decide(run: RunSnapshot, now: datetime) -> Decision:
     """Return the run's next action. `now` is the database time."""
     for step in run.steps:
-        for attempts in (*step.attempts.values(), *step.put_back.values()):
+        for attempts in (*step.attempts.values(), *step.undo_attempts.values()):
             if any(attempt.state in OPEN_ATTEMPT_STATES for attempt in attempts):
                 return Reconcile(step.position)
     if run.state == RollbackState.NEEDS_OPERATOR or run.state in FINAL_STATES:
@@ -94,7 +94,7 @@ def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
 def _is_undo_pending(step: StepSnapshot, now: datetime) -> bool:
     """Return True if the step's undo was accepted and may still take effect."""
     applied_parts = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
-    accepted = bool(applied_parts) and all(_has_effect(step.put_back.get(part, ())) for part in applied_parts)
+    accepted = bool(applied_parts) and all(_has_effect(step.undo_attempts.get(part, ())) for part in applied_parts)
     return accepted and not step.compensated and (step.undo_until is None or now < step.undo_until)
 
 
@@ -238,7 +238,7 @@ def _describe_exhausted_retries(attempts: Sequence[AttemptSnapshot], attempt_cou
 
 def _needs_undo(step: StepSnapshot) -> bool:
     applied = any(_has_effect(attempts) for attempts in step.attempts.values())
-    return step.can_be_put_back and applied and not step.compensated
+    return step.is_undoable and applied and not step.compensated
 
 
 def _has_effect(attempts: Sequence[AttemptSnapshot]) -> bool:
@@ -251,7 +251,7 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
         if not _needs_undo(step):
             continue
         for part in step.parts:
-            attempts = step.put_back.get(part, ())
+            attempts = step.undo_attempts.get(part, ())
             if not _has_effect(step.attempts.get(part, ())) or _has_effect(attempts):
                 continue
             decision = _decide_attempt(step, attempts, now, Undo(step.position, part))

@@ -369,7 +369,7 @@ def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSum
     current |= {request.position for request in summary.in_flight}
     aborted = [step["position"] for step in steps if step.get("ends")]
     done = [position for position in summary.applied if position not in current]
-    unclear = [position for position in (*summary.unclear, *summary.partly) if position not in current]
+    unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in current]
     not_started = [position for position in summary.not_applied if position not in current]
     cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
     not_started = [position for position in not_started if position not in cleanup_toggles]

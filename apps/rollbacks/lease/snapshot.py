@@ -76,11 +76,11 @@ def _snapshot_step(
         parts=planned_step.parts,
         already=frozenset(step.baseline.get("already", [])),
         attempts=apply_attempts,
-        put_back=undo_attempts,
+        undo_attempts=undo_attempts,
         max_attempts=step.max_attempts,
         reviewed_attempts=step.reviewed_attempts,
         last_reviewed_attempt=step.last_reviewed_attempt,
-        can_be_put_back=bool(planned_step.spec.get("compensation")),
+        is_undoable=bool(planned_step.spec.get("compensation")),
         compensated=step.compensated,
         undo_until=step.undo_until,
         message=step.message,
@@ -140,11 +140,11 @@ class StepSnapshot:
     parts: Sequence[str] = ("",)
     already: frozenset[str] = frozenset()
     attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
-    put_back: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
+    undo_attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     max_attempts: int = 5
     reviewed_attempts: Mapping[str, int] | None = None
     last_reviewed_attempt: int = 0
-    can_be_put_back: bool = False
+    is_undoable: bool = False
     compensated: bool = False
     undo_until: datetime | None = None
     message: str = ""

@@ -153,10 +153,10 @@ def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -
         return "Will finish first"
     positions_by_label = {
         "Remains applied": summary.applied,
-        "Partially completed": summary.partly,
+        "Partially completed": summary.partially_applied,
         "Skipped": summary.skipped,
-        "Undo not verified": summary.undo_unseen,
-        "Undone": summary.put_back,
+        "Undo not verified": summary.undo_unverified,
+        "Undone": summary.undone,
         "Will not run": summary.not_applied,
     }
     return next((label for label, positions in positions_by_label.items() if position in positions), "Outcome unknown")

@@ -184,7 +184,7 @@ class Sentry(Provider):
         try:
             deploy_exists = any(
                 dig(deploy, "name") == deploy_name
-                for deploy in paginate(access, path, f"The deploys of {sanitise_text(version)}")
+                for deploy in paginate(access, path, f"The deploy list for {sanitise_text(version)}")
             )
         except AccessDeniedError as error:
             return Observation(ObservedState.UNREADABLE, f"{error} Check that the release exists.", cause=error.cause)
