@@ -82,7 +82,9 @@ def environment_factory(world: Simulators, db: None, fast_engine: None) -> Calla
     world.reset()
 
     def create_environment(case: PlaybookCase) -> Environment:
-        template = Environment.objects.select_related("service").get(organisation__slug=case.team, name=case.kind)
+        template = Environment.objects.select_related("service").get(
+            organisation__slug=case.team, service__slug=TEAMS_BY_SLUG[case.team].service.slug, name=case.kind
+        )
         environment = lifecycle.create_environment(
             template.service,
             by=SYSTEM,

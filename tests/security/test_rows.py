@@ -40,7 +40,11 @@ INJECTED_QUERIES = (
     "_connector=OR", "state__in=running", "user__password__startswith=a", "organisation=elsewhere",
     "organisation_id=1", "fields=*",
 )  # fmt: skip
-ALLOWED_WRITERS = {"Vote": {"apps/approvals/requests/votes.py"}, "Attempt": {"apps/rollbacks/engine/attempts.py"}}
+ALLOWED_WRITERS = {
+    "Vote": {"apps/approvals/requests/votes.py"},
+    # The demo's seed stores the attempts of past runs. It sends no request.
+    "Attempt": {"apps/rollbacks/engine/attempts.py", "apps/demo/history/rollbacks.py"},
+}
 
 
 def test_every_threat_row_is_covered_or_exempt() -> None:

@@ -38,7 +38,7 @@ REJECTION_STATUS, REJECTION_MESSAGE = 409, "Another promotion is in progress for
 def replay_rollback(
     incident: Incident, people: Mapping[str, Person], timestamp: datetime, result: RollbackResult
 ) -> None:
-    """Propose a rollback to the last good release at `timestamp`, approve it, and record a run that ends with `result`."""
+    """Propose and approve a rollback to the last good release, and record a run that ends with `result`."""
     revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
     assert revision is not None
     with backdated(timestamp):
