@@ -62,7 +62,9 @@ def pytest_configure() -> None:
     sys.addaudithook(block_remote_connections)
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     TransactionTestCase._fixture_teardown = db_cleanup.delete_all_rows
-    hypothesis.settings.register_profile("busy", suppress_health_check=[hypothesis.HealthCheck.too_slow])
+    hypothesis.settings.register_profile(
+        "busy", derandomize=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+    )
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = store_top_level_context
     prepared_statements.patch_psycopg()

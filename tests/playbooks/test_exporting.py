@@ -1,6 +1,6 @@
 """An exported playbook parses back to the same definition and content hash."""
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from apps.playbooks.file_format import writer
@@ -54,6 +54,7 @@ VALID_VALUES = st.recursive(
 
 
 @settings(max_examples=150, deadline=None)
+@example({"{\u00a0": "first\n\u00a0second,\u00a0#third"})
 @given(st.dictionaries(VALID_KEYS, VALID_VALUES, min_size=1, max_size=4))
 def test_every_value_round_trips_through_yaml(document):
     parsed = reader.parse_yaml(yaml_emitting.emit(document)).to_python()

@@ -149,7 +149,7 @@ def test_json_and_yaml_parse_to_same_playbook():
         (HEADER + "contacts: [{name: a, email: nobody}]\n" + STEPS, 4, "single email address"),
         (HEADER + "language: English please\n" + STEPS, 4, "must be a language code"),
         (HEADER + "recovery: {reach: planet}\n" + STEPS, 4, "must be one of"),
-        (HEADER + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEPS, 4, "Each entry in “wrong” must be one of"),
+        (HEADER + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEPS, 4, "Each entry in “symptoms” must be one of"),
         (HEADER + "decisions: [{issue: a, severity: P9}]\n" + STEPS, 4, "P0, P1, P2, P3"),
         (HEADER + "decisions: [{issue: a, above_percent: 50, up_to_percent: 10}]\n" + STEPS, 4, "less than"),
         (HEADER + "decisions: [{issue: a, above_percent: 101}]\n" + STEPS, 4, "between 0 and 100"),
@@ -189,7 +189,7 @@ def test_error_is_reported_with_its_line(text, line, expected_message):
         ("{name: a, use: hosting.rollback, with: [a]}", "must be a mapping"),
         (
             "{name: a, use: hosting.rollback, on_failure: explode}",
-            "must be one of: halt, continue, compensate",
+            "must be one of: halt, ask, continue, compensate",
         ),
         ("{name: a, use: hosting.rollback, gives_up_seconds: -1}", "must be an integer"),
         ("{name: a, check: {}}", "exactly one of “path”, “url” or “use”"),

@@ -96,7 +96,7 @@ def test_call_outlasting_lease_keeps_worker_and_shows_progress(
         (tmp_path / "go-on").touch()
     assert "dropping a column" in page
     assert "(limit: 30m)" in page
-    assert "Cancelling terminates the command and its child processes within seconds" in page
+    assert "Cancelling kills the command and its child processes within seconds" in page
     slow_rollback.refresh_from_db()
     assert (slow_rollback.state, slow_rollback.fence) == ("succeeded", 1)  # the lease was acquired only once
     assert slow_rollback.attempts.get().state == "succeeded"

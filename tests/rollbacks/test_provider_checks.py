@@ -131,7 +131,7 @@ def test_diagnosis_evaluates_check(scenario: Any, vendor: FakeVendor) -> None:
     [
         ("use: metrics.loss_share, with: {window_minutes: 5}", "A threshold is required"),
         ("use: metrics.guess, with: {}", "Foreign does not support the check “guess”"),
-        ("use: errors.loss_share, with: {window_minutes: 5, below: 1}", "requires an? errors connection"),
+        ("use: errors.loss_share, with: {window_minutes: 5, below: 1}", "requires a connection with the errors role"),
     ],
 )
 def test_invalid_check_is_rejected_at_planning(

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from apps.playbooks.yaml_text.pasted import UNICODE_SPACE_RE
 from apps.playbooks.yaml_text.reader import resolve_scalar
 
 MAX_LINE_LENGTH = 110
@@ -90,16 +91,23 @@ def _format_inline(value: Any) -> str:
 
 
 def _format_string(text: str) -> str:
-    return text if is_plain_scalar(text) else json.dumps(text, ensure_ascii=False)
+    return text if is_plain_scalar(text) else _quote(text)
 
 
 def _format_key(name: str) -> str:
     is_safe = PLAIN_KEY_RE.fullmatch(name) and resolve_scalar(name) == name and name.lower() not in AMBIGUOUS_WORDS
-    return name if is_safe else json.dumps(name, ensure_ascii=False)
+    return name if is_safe else _quote(name)
+
+
+def _quote(text: str) -> str:
+    """Double-quote a string. Unicode spaces are escaped, because the reader may replace them as pasted indentation."""
+    return UNICODE_SPACE_RE.sub(lambda match: f"\\u{ord(match[0]):04x}", json.dumps(text, ensure_ascii=False))
 
 
 def _fits_literal_block(text: str) -> bool:
     """Return True if a multi-line string can be written as a literal block without loss."""
+    if UNICODE_SPACE_RE.search(text):
+        return False
     lines = text.removesuffix("\n").split("\n")
     has_clean_whitespace = all(line == line.rstrip() and "\t" not in line for line in lines)
     return (
