@@ -83,6 +83,7 @@ def wait_for_state(page: Page, *states: str) -> None:
 def capture_walkthrough(demo: Demo) -> None:
     """Complete one rollback and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
+    commander.get_by_text("Available on Vercel").wait_for(timeout=120_000)
     take_screenshot(commander, "now")
     commander.get_by_role("link", name=re.compile("^Propose rollback")).first.click()
     commander.get_by_role("button", name=re.compile("^Request approval")).click()
@@ -97,11 +98,12 @@ def capture_walkthrough(demo: Demo) -> None:
     approve(founder)
     wait_for_state(commander, "running")
     commander.locator('[data-step="2"][data-state="verifying"]').wait_for(state="attached", timeout=120_000)
-    commander.evaluate("document.querySelector('ol.steps').parentElement.scrollIntoView()")
-    take_screenshot(commander, "running", height=590)
+    take_screenshot(commander, "running")
     wait_for_state(commander, "succeeded", "failed", "needs_operator")
     commander.goto(f"{demo.url}/rollbacks/")
     commander.goto(rollback_url)
+    # The error rate's window still includes the rollout for up to a minute.
+    commander.get_by_text("The error rate is within the threshold.").wait_for(timeout=120_000)
     take_screenshot(commander, "done")
     stakeholder = demo.sign_in_as("stakeholder")
     stakeholder.locator('main a[href^="/status/"]').first.click()

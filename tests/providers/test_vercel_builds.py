@@ -197,7 +197,8 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
     # Turn it on for 12 hours.
     simulators.run_action("vercel", "configure", project="prj_portal", skewProtectionMaxAge=43200)
     assert (
-        f"Active sessions on {LIVE} can keep using it for up to 12 hours" in vercel.settle(access, rollback).notes[0][1]
+        f"Skew protection keeps active sessions on {LIVE} for up to 12 hours"
+        in vercel.settle(access, rollback).notes[0][1]
     )
     vercel.apply(access, cut_off, attempt_context)
     assert vercel.verify(access, cut_off, attempt_context).proof is VerificationStatus.SATISFIED
