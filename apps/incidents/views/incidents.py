@@ -99,7 +99,7 @@ def new_incident(request: Request) -> HttpResponse:
     if form.is_valid():
         fields = form.cleaned_data
         environment = fields.pop("environment")
-        fields["components"] = fields.pop("parts", None)
+        fields["components"] = fields.pop("parts")
         try:
             incident = lifecycle.declare_once(
                 request.organisation, by=request.person, service=environment.service, environment=environment, **fields
@@ -208,7 +208,7 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
     fields = dict(form.cleaned_data)
-    affected.mark_affected(incident, by=request.person, components=fields.pop("parts"), **fields)
+    affected.mark_affected(incident, by=request.person, components=fields.pop("parts", None), **fields)
     return _redirect_with_success(request, pk, "Affected components and clients saved.")
 
 
