@@ -12,7 +12,7 @@ import holidays
 from django.template import engines
 from django.urls import get_resolver
 
-from apps.accounts.time_zones import get_zone_names
+from apps.core.time_zones import get_zone_names
 from apps.playbooks.definition import catalogue
 from apps.playbooks.shipped import load_built_in
 

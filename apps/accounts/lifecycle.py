@@ -29,10 +29,10 @@ from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleAssignment, User
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import clear_permission_cache, may
-from apps.accounts.time_zones import get_zone_names
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone
+from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Event
 

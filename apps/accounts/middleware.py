@@ -26,9 +26,9 @@ from apps.accounts.events import ACTION_DENIED
 from apps.accounts.models import Membership, Person, User
 from apps.accounts.requests import Request, get_user
 from apps.accounts.rest_api import error_to_problem, problem_response
-from apps.accounts.time_zones import get_zone_names
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError, NotFoundError
+from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation import row_security
 from apps.timeline.live import stream

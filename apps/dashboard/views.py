@@ -9,11 +9,11 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
-from apps.accounts.form_posts import add_form_error
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import add_form_error
+from apps.core.local_times import show_dst_notes
 from apps.dashboard import incident_page, overview
 from apps.dashboard.situation import build_situation
 from apps.getting_started.stages import get_setup_hint

@@ -19,13 +19,13 @@ from apps.accounts.bulk_import.timestamps import TIMESTAMP_QUALIFIER_COLUMNS, re
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
 from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.pickers.form_fields import PickerField
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import starts_with_date
 from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
+from apps.core.pickers.form_fields import PickerField
 from apps.deployments import lifecycle, permissions, validation
 from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.import_statuses import STATUS_COLUMNS, read_deployment_status

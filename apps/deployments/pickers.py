@@ -11,9 +11,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
-from apps.accounts.pickers.normalisation import normalise_name, sanitise_input
-from apps.accounts.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
 from apps.accounts.visibility import filter_by_visibility, get_visibility
+from apps.core.pickers.normalisation import normalise_name, sanitise_input
+from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.permissions import get_release_visibility, may_freeze
 from apps.deployments.versions import V_PREFIX_RE, list_spellings

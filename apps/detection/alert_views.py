@@ -13,7 +13,8 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, paginate_history, search_list
+from apps.accounts.rest_api import get_or_404, paginate_history
+from apps.core.list_pages import search_list
 from apps.detection import received_alerts
 from apps.detection.forms import AlertFilterForm, AlertRuleForm
 from apps.detection.models import Alert

@@ -9,8 +9,8 @@ from django.db.models import Exists, OuterRef
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
 from apps.incidents.models import Severity

@@ -12,8 +12,8 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from apps.accounts.actors import Principal
-from apps.accounts.rest_api.list_page import split_query
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.core.list_pages import split_query
 from apps.detection import alert_rules
 from apps.detection.models import Alert, AlertOutcome, AlertRule
 from apps.incidents.models import Incident

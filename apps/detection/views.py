@@ -16,8 +16,9 @@ from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INT
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, search_queryset
+from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.list_pages import search_queryset
 from apps.detection import alert_rules, pre_approvals, signals_page, user_reports, verdicts, watches
 from apps.detection.forms import AlertRuleForm, PreApprovalForm, UserReportForm, WatchForm
 from apps.detection.models import AlertRule, Watch

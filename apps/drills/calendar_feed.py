@@ -10,11 +10,10 @@ from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts import signed_links
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.core import icalendar
+from apps.core import icalendar, signed_links
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.drills import events
 from apps.drills.models import Calendar

@@ -6,11 +6,11 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker, with_search_url
 from apps.approvals.rules.slots import join_names
+from apps.core.local_times import LocalDateTimeField
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.connection_roles import ROLES
 from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome

@@ -14,15 +14,16 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import add_form_error
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, search_list
+from apps.accounts.rest_api import get_or_404
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.accounts.visibility import filter_visible_to
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.forms import add_form_error
+from apps.core.list_pages import search_list
 from apps.detection import pre_approvals
 from apps.drills import calendar_feed, lifecycle
 from apps.drills.forms import OutcomeForm, PlanForm, ScheduleForm, StartForm

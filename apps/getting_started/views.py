@@ -15,7 +15,6 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle as people
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.people.invitations import send_and_report
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -24,6 +23,7 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import resolve_reference
 from apps.approvals.single_operator import may_work_alone
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import capture_form_errors
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.targets import hosted_releases
 from apps.getting_started import first_dry_run, provisioning

@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.db.models import Q
 
-from apps.accounts import form_posts
+from apps.accounts import double_submit
 from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.scopes import get_scope
@@ -101,7 +101,7 @@ def declare(
 @transaction.atomic
 def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> Incident:
     """Declare an incident from a form. An identical submission within seconds returns the same incident."""
-    recent = Incident.objects.filter(declared_by=by, declared_at__gt=form_posts.lock_submissions(by))
+    recent = Incident.objects.filter(declared_by=by, declared_at__gt=double_submit.lock_submissions(by))
     duplicates = recent.filter(
         environment=fields["environment"],
         title=incident_fields.clean_title(fields["title"]),

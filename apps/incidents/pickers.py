@@ -8,8 +8,8 @@ from django.db.models import F
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.picker import Choice, QuerySetPicker
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.core.pickers.picker import Choice, QuerySetPicker
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 

@@ -8,10 +8,10 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Severity
 from apps.metrics.definitions import METRICS
 from apps.metrics.metric_targets import MetricTarget

@@ -12,8 +12,9 @@ from django.views.decorators.http import require_GET, require_http_methods
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import ListPage, csv_response, paginate_history, search_list, update_query_string
+from apps.accounts.rest_api import csv_response, paginate_history
 from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.list_pages import ListPage, search_list, update_query_string
 from apps.metrics import export, metric_targets
 from apps.metrics.aggregation import GROUPINGS, MONTH, SEVERITY, select_cases
 from apps.metrics.definitions import METRICS_BY_NAME

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db.models import F, QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.picker import QuerySetPicker
+from apps.core.pickers.picker import QuerySetPicker
 from apps.playbooks.library import get_available, get_playbooks
 from apps.playbooks.models import Playbook
 

@@ -7,10 +7,10 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
+from apps.core.local_times import LocalDateTimeField
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Incident
 from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_content
 from apps.postmortems.meeting import get_default_start

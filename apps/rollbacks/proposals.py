@@ -13,7 +13,7 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.urls import reverse
 
-from apps.accounts import form_posts
+from apps.accounts import double_submit
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.models import ApprovalRequest
@@ -237,7 +237,7 @@ def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: P
 def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
     """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
     recent_runs = Rollback.objects.filter(
-        requester=proposal_input.requester, proposed_at__gt=form_posts.lock_submissions(proposal_input.requester)
+        requester=proposal_input.requester, proposed_at__gt=double_submit.lock_submissions(proposal_input.requester)
     )
     duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
         group=None,

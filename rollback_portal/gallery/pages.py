@@ -11,8 +11,8 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
 
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
-from apps.accounts.pickers.picker import Choice, StaticPicker
+from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.core.pickers.picker import Choice, StaticPicker
 from rollback_portal.distribution import VERSION
 from rollback_portal.gallery import approval, run
 

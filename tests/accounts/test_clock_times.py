@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from apps.accounts.local_times import resolve_local_time
+from apps.core.local_times import resolve_local_time
 
 MELBOURNE, BERLIN = ZoneInfo("Australia/Melbourne"), ZoneInfo("Europe/Berlin")
 AMBIGUOUS_TIME = datetime(2026, 10, 25, 2, 30)  # 00:30 and 01:30 UTC

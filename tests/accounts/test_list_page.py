@@ -12,7 +12,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from apps.accounts.models import Person
-from apps.accounts.rest_api import ListPage, search_list, search_queryset
+from apps.core.list_pages import ListPage, search_list, search_queryset
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 
 ROWS = [f"Service {number:02} {kind}" for number in range(30) for kind in ("production", "staging")]

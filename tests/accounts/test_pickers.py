@@ -15,9 +15,9 @@ from django.test.utils import CaptureQueriesContext
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.on_call import rotations
-from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
-from apps.accounts.pickers.normalisation import NormalisedName, normalise_name
 from apps.accounts.pickers.registry import get_picker
+from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
+from apps.core.pickers.normalisation import NormalisedName, normalise_name
 from apps.incidents import lifecycle as incidents
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory

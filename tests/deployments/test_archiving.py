@@ -11,10 +11,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
-from apps.accounts.pickers.widgets import PickerWidget
 from apps.checks.probe import claim_due_environments
 from apps.communications.status_page import public_page
 from apps.core.exceptions import ApplicationError
+from apps.core.pickers.widgets import PickerWidget
 from apps.deployments import archiving, lifecycle
 from apps.deployments.archive_guard import ArchivedError
 from apps.deployments.models import Environment

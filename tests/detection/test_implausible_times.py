@@ -10,9 +10,9 @@ from django.db.models import Max
 from django.db.models.expressions import RawSQL
 from django.utils import timezone
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.on_call import rotations
 from apps.core.exceptions import InvalidInputError
+from apps.core.local_times import LocalDateTimeField
 from apps.deployments.models import Deployment
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.detection.models import Alert

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
-from apps.accounts.pickers.picker import MAX_PLAIN_CHOICES
+from apps.core.pickers.picker import MAX_PLAIN_CHOICES
 from apps.deployments import lifecycle as deployments
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback

@@ -19,7 +19,6 @@ from apps.accounts import rest_api
 from apps.accounts.access import tokens
 from apps.accounts.access.forms import MappingForm, ServiceTokenForm
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import GroupMapping, Person, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -27,6 +26,7 @@ from apps.accounts.reauthentication import pop_pending_form, require_recent_sign
 from apps.accounts.requests import Request
 from apps.accounts.roles import directory_groups
 from apps.accounts.sign_in import mfa
+from apps.core.forms import capture_form_errors
 
 
 @require_http_methods(["GET", "POST"])

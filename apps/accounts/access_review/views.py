@@ -15,7 +15,8 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_response, search_list
+from apps.accounts.rest_api import csv_response
+from apps.core.list_pages import search_list
 
 
 @require_GET

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from apps.accounts.bulk_import.columns import Column, count_known_columns, get_cell, select_positions
-from apps.accounts.rest_api.csv_files import unescape_cell
+from apps.core.csv_files import unescape_cell
 from apps.core.parsing import ParseError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 

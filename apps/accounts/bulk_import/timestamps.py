@@ -8,7 +8,7 @@ from datetime import UTC, datetime, time, timedelta, tzinfo
 
 from apps.accounts.bulk_import.columns import Column, normalise_heading
 from apps.accounts.bulk_import.table import Cell, Row
-from apps.accounts.local_times import resolve_local_time
+from apps.core.local_times import resolve_local_time
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import is_time_of_day, parse_timestamp, starts_with_date
 from apps.core.parsing.whitespace import excerpt

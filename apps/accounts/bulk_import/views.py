@@ -12,11 +12,11 @@ from django.views.decorators.http import require_http_methods
 from apps.accounts.bulk_import.forms import ImportForm
 from apps.accounts.bulk_import.importer import ImportContext, Importer
 from apps.accounts.bulk_import.preview import ImportPreview, apply_import, build_preview, compute_text_digest
-from apps.accounts.form_posts import add_form_error
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_response
 from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.core.forms import add_form_error
 
 MAX_PREVIEW_ROWS = 200  # per group; the text area shows all rows
 

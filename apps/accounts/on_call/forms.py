@@ -10,11 +10,11 @@ from django import forms
 from django.http import QueryDict
 from django.utils import timezone
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Organisation, Role, Rotation
 from apps.accounts.on_call.schedule import get_shift_at, get_shift_pattern
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
-from apps.accounts.pickers.picker import Picker
+from apps.core.local_times import LocalDateTimeField
+from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.core.pickers.picker import Picker
 
 EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
 SHIFT_LENGTH_CHOICES = ((7, "Weekly"), (1, "Daily"), (14, "Every two weeks"))

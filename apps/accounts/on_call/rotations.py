@@ -16,9 +16,9 @@ from apps.accounts.models import Duty, OnCallOverride, Organisation, Person, Rol
 from apps.accounts.on_call import schedule
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.time_zones import get_zone_names
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.core.parsing.whitespace import is_printable
+from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
 

@@ -13,17 +13,17 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.form_posts import capture_form_errors
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.models import Duty, OnCallOverride, Rotation
 from apps.accounts.on_call import rotations, schedule
 from apps.accounts.on_call.forms import OverrideForm, RotationForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
+from apps.core.forms import capture_form_errors
+from apps.core.local_times import show_dst_notes
+from apps.core.pickers.picker import Picker
 
 
 @dataclass

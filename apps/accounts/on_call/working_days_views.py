@@ -11,11 +11,11 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
+from apps.core.forms import capture_form_errors
 from apps.core.parsing import ParseError
 from apps.core.parsing.date_ranges import parse_date_range
 from apps.core.parsing.name_lists import split_lines

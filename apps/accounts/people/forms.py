@@ -9,7 +9,7 @@ from django.contrib.auth.password_validation import validate_password
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role, User
-from apps.accounts.time_zones import SELECTABLE_ZONES
+from apps.core.time_zones import SELECTABLE_ZONES
 
 
 class PersonForm(forms.Form):

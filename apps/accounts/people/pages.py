@@ -17,9 +17,9 @@ from apps.accounts.people.invitations import needs_verification
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import ListPage, search_list, search_queryset
 from apps.accounts.roles import pages as role_pages
 from apps.accounts.sign_in import mfa
+from apps.core.list_pages import ListPage, search_list, search_queryset
 
 
 def build_people_context(request: Request) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from django.db.models import Case, Q, QuerySet, Value, When
 
 from apps.accounts.models import Membership, Person
 from apps.accounts.on_call.schedule import list_on_call
-from apps.accounts.pickers.picker import QuerySetPicker
+from apps.core.pickers.picker import QuerySetPicker
 
 
 class PeoplePicker(QuerySetPicker):

@@ -16,13 +16,13 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import lifecycle, rest_api, sessions
 from apps.accounts.access import tokens
 from apps.accounts.access.forms import TokenForm
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.middleware import remember_organisation
 from apps.accounts.models import Token
 from apps.accounts.people import pages
 from apps.accounts.people.forms import DetailsForm
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
+from apps.core.forms import capture_form_errors
 
 
 @require_GET

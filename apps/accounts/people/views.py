@@ -17,7 +17,6 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle, rest_api
 from apps.accounts.dual_control import PendingChange
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import Person, Role
 from apps.accounts.people import duplicate_accounts, erasure, invitations, invite_links, pages
 from apps.accounts.people.forms import PersonForm
@@ -27,6 +26,7 @@ from apps.accounts.reauthentication import pop_pending_form, require_recent_sign
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import capture_form_errors
 
 
 @require_GET

@@ -1,1 +1,1 @@
-"""Pickers: autocomplete fields for finding one person, environment or release among hundreds."""
+"""The picker registry and search endpoint. The picker classes and form fields are in `apps.core.pickers`."""

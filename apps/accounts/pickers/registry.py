@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.picker import Picker
 from apps.core.exceptions import NotFoundError, PermissionResult
+from apps.core.pickers.picker import Picker
 
 PickerFactory = Callable[[Person, str], Picker]
 PermissionCheck = Callable[[Person], PermissionResult]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from django.http import HttpResponse, JsonResponse
 from django.views.decorators.http import require_GET
 
-from apps.accounts.pickers.normalisation import sanitise_input
-from apps.accounts.pickers.picker import MAX_QUERY_LENGTH, MAX_SUGGESTIONS
 from apps.accounts.pickers.registry import get_authorised_picker
 from apps.accounts.requests import Request
+from apps.core.pickers.normalisation import sanitise_input
+from apps.core.pickers.picker import MAX_QUERY_LENGTH, MAX_SUGGESTIONS
 
 
 @require_GET

@@ -63,20 +63,9 @@ from apps.accounts.rest_api.bearer import (
     require_person,
     require_scope,
 )
-from apps.accounts.rest_api.csv_files import as_csv, csv_response, record_download
+from apps.accounts.rest_api.csv_files import csv_response, record_download
 from apps.accounts.rest_api.idempotency import created_with_secret, idempotent, idempotent_after_reading
-from apps.accounts.rest_api.list_page import (
-    ListPage,
-    paginate_history,
-    search_list,
-    search_queryset,
-    update_query_string,
-)
-from apps.accounts.rest_api.pagination import (
-    get_keyset_page,
-    paginate,
-    paginate_list,
-)
+from apps.accounts.rest_api.pagination import get_keyset_page, paginate, paginate_history
 from apps.accounts.rest_api.pending_changes import PendingChangesResponse, PendingChangeSummary
 from apps.accounts.rest_api.references import get_or_404, resolve_reference
 from apps.core.api.bodies import (
@@ -98,6 +87,7 @@ from apps.core.api.problems import (
     problem_response,
 )
 from apps.core.api.responses import Page, PreciseTimestamp, ResponseSchema
+from apps.core.pagination import paginate_list
 
 __all__ = [
     "ADMIN",
@@ -108,7 +98,6 @@ __all__ = [
     "BearerAuth",
     "Body",
     "BodyTooLargeError",
-    "ListPage",
     "Listing",
     "Minutes",
     "OneOf",
@@ -122,7 +111,6 @@ __all__ = [
     "Timestamp",
     "UnauthenticatedError",
     "UnsupportedEncodingError",
-    "as_csv",
     "created_with_secret",
     "csv_response",
     "error_to_problem",
@@ -141,7 +129,4 @@ __all__ = [
     "require_person",
     "require_scope",
     "resolve_reference",
-    "search_list",
-    "search_queryset",
-    "update_query_string",
 ]

@@ -1,9 +1,7 @@
-"""CSV export with protection against formula injection."""
+"""CSV downloads and their audit events."""
 
 from __future__ import annotations
 
-import csv
-import io
 from collections.abc import Iterable, Mapping, Sequence
 from typing import cast
 
@@ -13,9 +11,8 @@ from django.http import HttpResponse
 from apps.accounts.actors import Principal
 from apps.accounts.events import FILE_DOWNLOADED
 from apps.accounts.models import Organisation, Person
+from apps.core.csv_files import as_csv
 from apps.timeline.audit_log import record_event
-
-FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", "|")
 
 
 def csv_response(
@@ -29,26 +26,8 @@ def csv_response(
     return response
 
 
-def as_csv(columns: Sequence[str], rows: Iterable[Mapping[str, str]]) -> str:
-    """Return the rows as CSV text."""
-    buffer = io.StringIO()
-    writer = csv.DictWriter(buffer, columns)
-    writer.writeheader()
-    writer.writerows({column: _escape_cell(value) for column, value in row.items()} for row in rows)
-    return buffer.getvalue()
-
-
 @transaction.atomic
 def record_download(filename: str, *, by: Principal, organisation: Organisation | None = None) -> None:
     """Record in the audit log that a person, or a service account of `organisation`, downloaded an export."""
     subject = organisation or cast(Person, by)  # callers pass `organisation` for a service account
     record_event(FILE_DOWNLOADED, subject, by=by, name=filename)
-
-
-def unescape_cell(cell: str) -> str:
-    """Undo the formula escaping of an exported cell."""
-    return cell[1:] if cell.startswith("'") and cell[1:].startswith(FORMULA_PREFIXES) else cell
-
-
-def _escape_cell(value: str) -> str:
-    return f"'{value}" if value.startswith(FORMULA_PREFIXES) else value

@@ -1,105 +1,47 @@
-"""Keyset pagination: `?after=` identifies the last row read, so every page costs the same."""
+"""Keyset pagination over the rows that are visible to the viewer. `apps.core.pagination` documents `order`."""
 
 from __future__ import annotations
 
-import base64
-import binascii
-import json
-from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from collections.abc import Callable
 
-from django.core.exceptions import ValidationError
-from django.db.models import Model, Q, QuerySet
+from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from apps.accounts.rest_api.references import get_viewer
 from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.core.api.responses import ItemT, Page
-from apps.core.exceptions import InvalidInputError
+from apps.core.list_pages import ListPage, update_query_string
+from apps.core.pagination import DEFAULT_LIMIT, KeysetPage, ModelT, read_keyset_page
 
-MAX_LIMIT = 200
-DEFAULT_LIMIT = 50
-RowT = TypeVar("RowT")
+
+def get_keyset_page(
+    request: HttpRequest, queryset: QuerySet[ModelT], *, order: str = "id", default_limit: int = DEFAULT_LIMIT
+) -> KeysetPage[ModelT]:
+    """Return the visible rows for the request's `?after=` and `?limit=`. Raises InvalidInputError."""
+    visible_rows = filter_by_visibility(queryset, get_visibility(get_viewer(request)))
+    return read_keyset_page(request, visible_rows, order=order, default_limit=default_limit)
 
 
 def paginate(
     request: HttpRequest,
-    queryset: QuerySet[Any],
+    queryset: QuerySet[ModelT],
     *,
-    render: Callable[[Any], ItemT],
+    render: Callable[[ModelT], ItemT],
     order: str = "id",
     default_limit: int = DEFAULT_LIMIT,
 ) -> Page[ItemT]:
-    """Return the page of rendered rows for the request's `?after=` and `?limit=`.
-
-    `order` is a single non-null field, prefixed with "-" for descending order; the ID breaks ties. IDs are UUIDv7, so
-    order="id" is creation order. Raises InvalidInputError for an invalid limit or cursor.
-    """
-    page_rows, cursor = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
-    return Page(items=[render(row) for row in page_rows], next=cursor)
+    """Return one page of rendered rows for an API response."""
+    page = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
+    return Page(items=[render(row) for row in page.rows], next=page.next_cursor)
 
 
-def get_keyset_page(
-    request: HttpRequest, queryset: QuerySet[Any], *, order: str = "id", default_limit: int = DEFAULT_LIMIT
-) -> tuple[list[Any], str | None]:
-    """Return (this page's rows, the next page's cursor or None). Also used for HTML pages.
-
-    Rows that are not visible to the viewer are excluded.
-    """
-    queryset = filter_by_visibility(queryset, get_visibility(get_viewer(request)))
-    field, descending = order.lstrip("-"), order.startswith("-")
-    limit = _parse_limit(request.GET.get("limit"), default_limit)
-    if after := request.GET.get("after"):
-        queryset = queryset.filter(_build_after_filter(queryset.model, field, descending, after))
-    ordering = ("-" if descending else "") + field, ("-" if descending else "") + "id"
-    page_rows = list(queryset.order_by(*dict.fromkeys(ordering))[: limit + 1])
-    return page_rows[:limit], _encode_cursor(page_rows[limit - 1], field) if len(page_rows) > limit else None
-
-
-def _parse_limit(text: str | None, default_limit: int) -> int:
-    if text is None:
-        return default_limit
-    if not (text.isascii() and text.isdigit() and len(text) < 5 and 1 <= int(text) <= MAX_LIMIT):
-        raise InvalidInputError(f"limit: must be an integer from 1 to {MAX_LIMIT}.", field="limit")
-    return int(text)
-
-
-def _get_model_field(model: type[Model], name: str) -> Any:
-    return model._meta.get_field(name)
-
-
-def _encode_cursor(row: Model, field: str) -> str:
-    position = [_get_model_field(type(row), field).value_to_string(row), str(row.pk)]
-    return base64.urlsafe_b64encode(json.dumps(position).encode()).decode().rstrip("=")
-
-
-def _build_after_filter(model: type[Model], field: str, descending: bool, cursor: str) -> Q:
-    comparison = "lt" if descending else "gt"
-    last_value, last_id = _decode_cursor(model, field, cursor)
-    if field in {"id", "pk"}:
-        return Q(**{f"id__{comparison}": last_id})
-    return Q(**{f"{field}__{comparison}": last_value}) | Q(**{field: last_value, f"id__{comparison}": last_id})
-
-
-def _decode_cursor(model: type[Model], field: str, cursor: str) -> tuple[Any, Any]:
-    try:
-        raw = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
-        last_value, last_id = json.loads(raw)
-        if "\x00" in last_value or last_id is None:
-            raise ValueError("invalid cursor position")
-        return _get_model_field(model, field).to_python(last_value), model._meta.pk.to_python(last_id)
-    except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
-        raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
-
-
-def paginate_list(
-    request: HttpRequest, rows: Iterable[RowT], *, render: Callable[[RowT], ItemT], key: str = "pk"
-) -> Page[ItemT]:
-    """Like `paginate`, for ordered in-memory rows. The cursor is the `key` attribute of the last row."""
-    limit, after, rows = _parse_limit(request.GET.get("limit"), DEFAULT_LIMIT), request.GET.get("after"), list(rows)
-    index_by_key = {str(getattr(row, key)): index for index, row in enumerate(rows)}
-    if after is not None and after not in index_by_key:
-        raise InvalidInputError("after: invalid pagination cursor.", field="after")
-    remaining_rows = rows[index_by_key[after] + 1 :] if after is not None else rows
-    cursor = str(getattr(remaining_rows[limit - 1], key)) if len(remaining_rows) > limit else None
-    return Page(items=[render(row) for row in remaining_rows[:limit]], next=cursor)
+def paginate_history(
+    request: HttpRequest, queryset: QuerySet[ModelT], *, order: str, default_limit: int = 25
+) -> ListPage:
+    """Return one page of a history that is too large to count, for an HTML page."""
+    page = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
+    return ListPage(
+        page.rows,
+        previous_url=update_query_string(request, after="") if request.GET.get("after") else "",
+        next_url=update_query_string(request, after=page.next_cursor) if page.next_cursor else "",
+    )

@@ -8,8 +8,8 @@ from django import forms
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 
 PERMISSION_CHOICES = [(permission, label.capitalize()) for permission, label in PERMISSION_LABELS.items()]
 SCOPED_PERMISSION_CHOICES = [

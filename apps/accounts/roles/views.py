@@ -10,7 +10,6 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
@@ -18,6 +17,8 @@ from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.roles import changes, pages
 from apps.accounts.roles.forms import GrantForm, RoleForm, SubstitutesForm
+from apps.core.forms import capture_form_errors
+from apps.core.list_pages import search_list
 
 
 @require_GET
@@ -106,7 +107,7 @@ def _render_role(request: Request, role: Role, *, status: int = 200, **bound_for
             "grant_form": GrantForm(request.person, auto_id="grant_%s"),
             "substitutes_form": SubstitutesForm(role, request.person, auto_id="substitutes_%s"),
         }
-    holders = rest_api.search_list(
+    holders = search_list(
         request,
         context["staffing"].holders,
         get_text=lambda holder: f"{holder.name} {holder.email}",

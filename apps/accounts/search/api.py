@@ -8,10 +8,10 @@ from django.conf import settings
 from ninja import Field, Query, Router
 
 from apps.accounts import rest_api
-from apps.accounts.pickers.picker import MAX_QUERY_LENGTH
 from apps.accounts.requests import Request
 from apps.accounts.search.query import parse_query
 from apps.accounts.search.registry import DEFAULT_LIMIT, MAX_LIMIT, ResultGroup, ResultKind, SearchResult, search
+from apps.core.pickers.picker import MAX_QUERY_LENGTH
 
 router = Router(tags=["search"])
 

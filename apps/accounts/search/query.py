@@ -9,9 +9,9 @@ from typing import Any
 from django.db.models import BooleanField, Case, CharField, F, Func, QuerySet, Value, When
 from django.db.models.lookups import StartsWith
 
-from apps.accounts.pickers.normalisation import FoldedText, fold_text, normalise_name, sanitise_input
-from apps.accounts.pickers.picker import MAX_QUERY_LENGTH
 from apps.core.exceptions import InvalidInputError
+from apps.core.pickers.normalisation import FoldedText, fold_text, normalise_name, sanitise_input
+from apps.core.pickers.picker import MAX_QUERY_LENGTH
 
 QUERY_TOO_LONG_MESSAGE = f"The search is too long. Shorten it to {MAX_QUERY_LENGTH} characters or fewer."
 TERM_RE = re.compile(r"[^\W_]+(?:\.\d[^\W_]*)*")  # a version such as v2.31.0 is one term

@@ -9,8 +9,8 @@ from datetime import datetime
 from django.db.models import TextChoices
 
 from apps.accounts.actors import Principal
-from apps.accounts.pickers.normalisation import normalise_name
 from apps.accounts.search.query import SearchQuery
+from apps.core.pickers.normalisation import normalise_name
 
 DEFAULT_LIMIT, MAX_LIMIT = 5, 50  # results of each kind
 

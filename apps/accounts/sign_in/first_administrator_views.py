@@ -14,12 +14,12 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import User
 from apps.accounts.sign_in import first_administrator
 from apps.accounts.sign_in.views import sign_in_with_password
-from apps.accounts.time_zones import SELECTABLE_ZONES
 from apps.core.base_path import with_base_path
+from apps.core.forms import capture_form_errors
+from apps.core.time_zones import SELECTABLE_ZONES
 
 
 @login_not_required

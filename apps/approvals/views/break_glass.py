@@ -11,7 +11,6 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
@@ -25,6 +24,7 @@ from apps.approvals.views.approval_requests import get_approval_request
 from apps.approvals.views.forms import BreakGlassReviewForm, BreakGlassStartForm, BreakGlassSwitchForm
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import clean_or_raise
 
 
 @require_GET

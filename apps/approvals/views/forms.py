@@ -10,8 +10,8 @@ from typing import Any
 from django import forms
 from django.core.validators import RegexValidator
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.approvals.ballot import Ballot
+from apps.core.forms import clean_or_raise
 
 
 class StatementsField(forms.Field):

@@ -7,8 +7,6 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
-from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import get_picker
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
@@ -17,6 +15,8 @@ from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, split_lines
+from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
+from apps.core.pickers.picker import Picker
 
 
 class CheckboxListField(forms.MultipleChoiceField):

@@ -13,10 +13,8 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
@@ -29,6 +27,8 @@ from apps.approvals.rules.descriptions import describe_conditions
 from apps.approvals.rules.overlaps import find_overlaps
 from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.views.rule_forms import ApproverPreviewForm, RuleForm, get_rule_initial
+from apps.core.forms import capture_form_errors
+from apps.core.pickers.picker import Picker
 
 APPROVAL_REQUIRED_MESSAGE = (
     "The rules have not changed yet. This change reduces or replaces required approvers, so another user "

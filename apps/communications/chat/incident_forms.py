@@ -15,8 +15,6 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE, DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.pickers.form_fields import format_lookup_error
-from apps.accounts.pickers.picker import Choice
 from apps.approvals.models import ApprovalRequest
 from apps.communications.chat import accounts
 from apps.communications.chat.command_context import CommandContext, build_link_button, get_submitted_incident
@@ -25,6 +23,8 @@ from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
 from apps.communications.updates.posting import AUDIENCE_LABELS
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.pickers.form_fields import format_lookup_error
+from apps.core.pickers.picker import Choice
 from apps.deployments.models import Environment
 from apps.deployments.pickers import build_environment_picker
 from apps.incidents import notes, terms

@@ -10,9 +10,10 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone, get_zone_names
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.models import PersonalChannel
 from apps.core.exceptions import InvalidInputError
+from apps.core.time_zones import get_zone_names
 
 
 @transaction.atomic

@@ -13,13 +13,13 @@ from django.db.models import Q, QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts import signed_links
 from apps.accounts.actors import Principal
 from apps.accounts.visibility import get_internal_visibility
 from apps.communications import events, status_labels
 from apps.communications.models import Link
 from apps.communications.permissions import may_post_update
 from apps.communications.updates.posting import AUDIENCE_LABELS
+from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.models import Incident

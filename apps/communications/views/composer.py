@@ -9,12 +9,12 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_POST
 
-from apps.accounts.form_posts import add_form_error
 from apps.accounts.requests import Request
 from apps.communications.updates.forms import AUDIENCES, ComposerForm
 from apps.communications.updates.message_templates import list_templates, render_template
 from apps.communications.views.updates import get_template_values, submit_update
 from apps.core.exceptions import ApplicationError
+from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.lookup import get_internal_incident

@@ -14,7 +14,6 @@ from django.utils import timezone
 from django.utils.datastructures import MultiValueDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.communications.models import Component, RouteTiming, StatusPage
@@ -22,6 +21,7 @@ from apps.communications.outbox.formats import is_email_provider, supports_notif
 from apps.communications.status_page.logo import MAX_LOGO_BYTES, MAX_LOGO_KILOBYTES, MEDIA_TYPES, validate_logo
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.name_lists import parse_emails
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import Environment
 from apps.incidents.models import Client, Severity
 from apps.playbooks.editor.form_fields import ListField

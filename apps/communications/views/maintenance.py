@@ -12,7 +12,6 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.form_posts import add_form_error
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
@@ -26,6 +25,7 @@ from apps.communications.models import Component, Maintenance, StatusPage
 from apps.communications.status_page.components import HISTORY_PERIOD
 from apps.communications.views.maintenance_forms import MaintenanceForm
 from apps.core.exceptions import ApplicationError
+from apps.core.forms import add_form_error
 from apps.deployments.schedule_models import ReleaseWindow
 
 

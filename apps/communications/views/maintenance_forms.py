@@ -11,9 +11,9 @@ from django import forms
 from django.http import QueryDict
 from django.utils import timezone
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
+from apps.core.local_times import LocalDateTimeField
 from apps.deployments.schedule_models import ReleaseWindow
 
 DEFAULT_DURATION = timedelta(hours=1)

@@ -22,7 +22,6 @@ from django.views.decorators.http import condition, require_GET, require_http_me
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search_list
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications import status_labels
 from apps.communications.maintenance.calendar import render_ical
@@ -34,6 +33,7 @@ from apps.communications.status_page.public_page import serialize_banner
 from apps.communications.status_page.uptime import list_histories
 from apps.communications.views.forms import StatusPageForm
 from apps.core.exceptions import NotFoundError
+from apps.core.list_pages import search_list
 from apps.timeline.models import Event, Visibility
 
 CACHE_MAX_AGE_SECONDS = 10

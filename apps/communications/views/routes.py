@@ -13,7 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, search_list, search_queryset
+from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import Route, Update
@@ -24,6 +24,7 @@ from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
 from apps.communications.views.forms import ChannelMentionForm, RouteForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.views.lookup import get_internal_incident
 from apps.providers.models import Connection

@@ -14,9 +14,10 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_response, get_or_404, search_queryset
+from apps.accounts.rest_api import csv_response, get_or_404
 from apps.communications.models import Subscription
 from apps.communications.subscribers import subscriptions
+from apps.core.list_pages import search_queryset
 
 CSV_COLUMNS = ("address", "about", "state", "asked_at", "confirmed_at", "paused_because")
 

@@ -11,7 +11,6 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.communications.models import PendingUpdate
@@ -23,6 +22,7 @@ from apps.communications.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.communications.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.communications.views.forms import CorrectionForm
 from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.forms import capture_form_errors
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import can_see_internal

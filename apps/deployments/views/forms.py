@@ -9,10 +9,10 @@ from django import forms
 from django.db.models import Q
 from django.http import QueryDict
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Organisation, Person
 from apps.approvals.rules.matching import PRODUCTION
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
+from apps.core.local_times import LocalDateTimeField
 from apps.core.parsing import ParseError
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, parse_names

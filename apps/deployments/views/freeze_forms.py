@@ -7,8 +7,8 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Freeze, Service
 from apps.providers.views.forms import call_with_form_errors

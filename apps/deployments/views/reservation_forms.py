@@ -8,7 +8,7 @@ from django import forms
 from django.http import QueryDict
 from django.utils import timezone
 
-from apps.accounts.local_times import LocalDateTimeField
+from apps.core.local_times import LocalDateTimeField
 
 DEFAULT_DURATION = timedelta(hours=2)
 

@@ -10,9 +10,9 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
+from apps.core.local_times import show_dst_notes
 from apps.deployments import permissions, reservations
 from apps.deployments.releases.windows import cancel_window, list_windows, plan_window
 from apps.deployments.schedule_models import ReleaseWindow, Reservation

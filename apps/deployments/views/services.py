@@ -15,9 +15,10 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, search_queryset
+from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import InvalidInputError
+from apps.core.list_pages import search_queryset
 from apps.deployments import archiving, lifecycle, permissions, service_description
 from apps.deployments.archive_guard import require_active, require_active_service
 from apps.deployments.deployment_import import DEPLOYMENT_IMPORT

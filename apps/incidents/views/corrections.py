@@ -10,9 +10,9 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.form_posts import capture_form_errors
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
+from apps.core.forms import capture_form_errors
+from apps.core.local_times import show_dst_notes
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context

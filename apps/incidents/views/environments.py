@@ -10,15 +10,15 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
-from apps.accounts.pickers.picker import QuerySetPicker
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError
+from apps.core.forms import capture_form_errors
+from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
+from apps.core.pickers.picker import QuerySetPicker
 from apps.deployments.models import Environment
 from apps.incidents import scope, scope_changes
 from apps.incidents.environment_status import list_statuses

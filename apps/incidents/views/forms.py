@@ -9,11 +9,11 @@ from django import forms
 from django.db.models import Q
 from django.http import QueryDict
 
-from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
+from apps.core.local_times import LocalDateTimeField
+from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.deployments.models import Environment, ServiceComponent
 from apps.incidents import scope, terms
 from apps.incidents.affected import list_component_marks

@@ -9,12 +9,13 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import add_form_error
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import ListPage, paginate_history, update_query_string
+from apps.accounts.rest_api import paginate_history
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
+from apps.core.forms import add_form_error
+from apps.core.list_pages import ListPage, update_query_string
+from apps.core.local_times import show_dst_notes
 from apps.incidents import affected, lifecycle, streams
 from apps.incidents.environment_status import describe_breaches, describe_firing_alerts
 from apps.incidents.models import Incident

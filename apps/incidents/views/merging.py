@@ -12,10 +12,10 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents import merging
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context

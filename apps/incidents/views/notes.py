@@ -12,10 +12,10 @@ from django.shortcuts import redirect, render
 from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import capture_form_errors
-from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
+from apps.core.forms import capture_form_errors
+from apps.core.local_times import show_dst_notes
 from apps.incidents import notes
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.page.situation import build_header_context

@@ -14,9 +14,9 @@ from django.http import HttpResponse
 from ninja.responses import NinjaJSONEncoder
 
 from apps.accounts.models import AccessReview
-from apps.accounts.rest_api import as_csv
 from apps.approvals.api.schemas import ApprovalRequestResponse
 from apps.approvals.models import ApprovalRequest
+from apps.core.csv_files import as_csv
 from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import report
 from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, AuditedChangeResponse, iter_csv_rows

@@ -11,9 +11,9 @@ from django.urls import reverse
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.rest_api import ListPage
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError
+from apps.core.list_pages import ListPage
 from apps.playbooks import library, permissions, upkeep
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import drafts

@@ -9,7 +9,7 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search_list
+from apps.core.list_pages import search_list
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.library import get_decision_matrix

@@ -13,8 +13,9 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404, search_queryset
+from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError
+from apps.core.list_pages import search_queryset
 from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.editor import drafts, unsaved
 from apps.playbooks.editor.forms import DraftForm

@@ -9,9 +9,9 @@ from typing import Any, TypeVar
 from django import forms
 from django.utils.html import format_html_join
 
-from apps.accounts.form_posts import add_form_error
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.forms import add_form_error
 from apps.providers import registry
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.connections.manual_checks import run_check

@@ -17,7 +17,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search_queryset
+from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners import allowlist, installation, lifecycle, summaries

@@ -12,10 +12,10 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
+from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context

@@ -11,11 +11,11 @@ from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import NotFoundError
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES, Definition
 from apps.playbooks.library import find_latest_draft, get_definition

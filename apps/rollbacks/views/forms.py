@@ -7,12 +7,12 @@ from typing import Any
 from django import forms
 from django.db.models import Q
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import VoteForm
+from apps.core.forms import clean_or_raise
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.labels import restrict_title_match
 from apps.rollbacks.models import RollbackQuerySet
 from apps.rollbacks.states import RollbackState

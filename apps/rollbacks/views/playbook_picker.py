@@ -7,10 +7,10 @@ from uuid import UUID
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
-from apps.accounts.pickers.picker import Choice, StaticPicker
 from apps.accounts.pickers.registry import with_search_url
 from apps.core.exceptions import NotFoundError
+from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.core.pickers.picker import Choice, StaticPicker
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.incidents.scope import focus_on

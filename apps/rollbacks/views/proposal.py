@@ -15,7 +15,6 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
@@ -23,6 +22,7 @@ from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.reminders import find_unreachable
 from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.core.forms import clean_or_raise
 from apps.deployments import reservations
 from apps.deployments.models import Environment
 from apps.deployments.permissions import get_release_visibility

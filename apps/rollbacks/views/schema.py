@@ -13,9 +13,9 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import PendingChange, list_pending_changes
-from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
+from apps.core.forms import capture_form_errors
 from apps.databases import exemptions, reading
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
 from apps.deployments.archive_guard import require_active

@@ -12,11 +12,11 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
 from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.forms import clean_or_raise
 from apps.incidents.labels import build_run_header_context
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.scope import focus_on

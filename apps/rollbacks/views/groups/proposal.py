@@ -6,11 +6,11 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.form_posts import clean_or_raise
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, NotFoundError
+from apps.core.forms import clean_or_raise
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import build_header_context

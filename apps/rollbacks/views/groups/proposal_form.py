@@ -12,9 +12,9 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.registry import get_picker
 from apps.core.exceptions import ApplicationError
+from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident

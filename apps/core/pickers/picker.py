@@ -12,7 +12,7 @@ from django.core.exceptions import ValidationError
 from django.db.models import Case, CharField, F, Q, QuerySet, Value, When
 from django.db.models.functions import Concat
 
-from apps.accounts.pickers.normalisation import NormalisedName, normalise_name, split_words
+from apps.core.pickers.normalisation import NormalisedName, normalise_name, split_words
 
 MAX_PLAIN_CHOICES = 15  # up to this many are shown as a plain list
 MAX_SUGGESTIONS = 10  # shown at a time when there are more

@@ -9,8 +9,8 @@ from django import forms
 from django.template.loader import render_to_string
 from django.utils.safestring import SafeString
 
-from apps.accounts.pickers.normalisation import sanitise_input
-from apps.accounts.pickers.picker import Choice, Picker
+from apps.core.pickers.normalisation import sanitise_input
+from apps.core.pickers.picker import Choice, Picker
 
 
 class _PickerWidgetMixin:

@@ -1,17 +1,13 @@
-"""Helpers for form submissions: application errors as field errors, and double-submit protection."""
+"""Converts between application errors and form errors."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime, timedelta
 from typing import Any
 
-from django.db import connection
 from django.forms import BaseForm, Form
 
-from apps.accounts.models import Person
-from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 
 
@@ -40,16 +36,3 @@ def clean_or_raise(form: BaseForm) -> dict[str, Any]:
     for field_name, field_errors in form.errors.items():
         raise InvalidInputError(str(field_errors[0]), field=field_name)
     return form.cleaned_data
-
-
-DOUBLE_SUBMIT_WINDOW = timedelta(seconds=5)  # an intentional repeat takes longer than this
-
-
-def lock_submissions(person: Person) -> datetime:
-    """Serialize a person's submissions with a transaction-level advisory lock. Take it before any other lock.
-
-    Return the start of the window in which an object they created counts as the same submission.
-    """
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"pressed:{person.pk}"])
-    return database_now() - DOUBLE_SUBMIT_WINDOW

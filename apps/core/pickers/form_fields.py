@@ -8,10 +8,10 @@ from typing import Any
 from django import forms
 from django.core.exceptions import ValidationError
 
-from apps.accounts.pickers.picker import MAX_SUGGESTIONS, Choice, Picker
-from apps.accounts.pickers.widgets import MultiplePickerWidget, PickerWidget
 from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
+from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, Picker
+from apps.core.pickers.widgets import MultiplePickerWidget, PickerWidget
 
 MAX_SELECTIONS = 100  # per field
 

@@ -1,8 +1,8 @@
 """Search and pagination for lists on HTML pages.
 
-Use `search_queryset` for database rows, `search_list` for computed rows, and `paginate_history` for a history that is
-too large to count. A list that fits on one page shows neither a search field nor pagination. The templates are
-`templates/parts/_search.html`, `_pagination.html` and `_no_matches.html`.
+Use `search_queryset` for database rows and `search_list` for computed rows. A list that fits on one page shows neither
+a search field nor pagination. The templates are `_search.html`, `_pagination.html` and `_no_matches.html` in
+`templates/parts/`.
 """
 
 from __future__ import annotations
@@ -15,8 +15,6 @@ from typing import Any
 from django.core.paginator import Page, Paginator
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest
-
-from apps.accounts.rest_api.pagination import get_keyset_page
 
 PAGE_SIZE = 20
 SEARCH_PARAM, ANCHOR_PARAM = "find", "at"
@@ -126,16 +124,6 @@ def search_list(
     page = Paginator(matches, PAGE_SIZE).get_page(page_number)
     return _build_list_page(
         request, page, ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows)), page_param
-    )
-
-
-def paginate_history(request: HttpRequest, queryset: QuerySet[Any], *, order: str, default_limit: int = 25) -> ListPage:
-    """Return one page of a history using keyset pagination. See `get_keyset_page` for `order`."""
-    page_rows, cursor = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
-    return ListPage(
-        page_rows,
-        previous_url=update_query_string(request, after="") if request.GET.get("after") else "",
-        next_url=update_query_string(request, after=cursor) if cursor else "",
     )
 
 

@@ -1,0 +1,97 @@
+"""Keyset pagination: `?after=` identifies the last row read, so every page costs the same."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+from collections.abc import Callable, Iterable
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from django.core.exceptions import ValidationError
+from django.db.models import Model, Q, QuerySet
+from django.http import HttpRequest
+
+from apps.core.api.responses import ItemT, Page
+from apps.core.exceptions import InvalidInputError
+
+MAX_LIMIT = 200
+DEFAULT_LIMIT = 50
+RowT = TypeVar("RowT")
+ModelT = TypeVar("ModelT", bound=Model)
+
+
+class KeysetPage(NamedTuple, Generic[RowT]):
+    rows: list[RowT]
+    next_cursor: str | None  # None on the last page
+
+
+def read_keyset_page(
+    request: HttpRequest, queryset: QuerySet[ModelT], *, order: str, default_limit: int
+) -> KeysetPage[ModelT]:
+    """Return the page for the request's `?after=` and `?limit=`. Does not check that the viewer may see the rows.
+
+    `order` is a single non-null field, prefixed with "-" for descending order; the ID breaks ties. IDs are UUIDv7, so
+    order="id" is creation order. Raises InvalidInputError for an invalid limit or cursor.
+    """
+    field = order.lstrip("-")
+    descending = order.startswith("-")
+    limit = _parse_limit(request.GET.get("limit"), default_limit)
+    if after := request.GET.get("after"):
+        queryset = queryset.filter(_build_after_filter(queryset.model, field, descending, after))
+    tie_breaker = "-id" if descending else "id"
+    ordering = [order] if order == tie_breaker else [order, tie_breaker]
+    rows = list(queryset.order_by(*ordering)[: limit + 1])
+    next_cursor = _encode_cursor(rows[limit - 1], field) if len(rows) > limit else None
+    return KeysetPage(rows[:limit], next_cursor)
+
+
+def _parse_limit(text: str | None, default_limit: int) -> int:
+    if text is None:
+        return default_limit
+    if not (text.isascii() and text.isdigit() and len(text) < 5 and 1 <= int(text) <= MAX_LIMIT):
+        raise InvalidInputError(f"limit: must be an integer from 1 to {MAX_LIMIT}.", field="limit")
+    return int(text)
+
+
+def _get_model_field(model: type[Model], name: str) -> Any:
+    return model._meta.get_field(name)
+
+
+def _encode_cursor(row: Model, field: str) -> str:
+    position = [_get_model_field(type(row), field).value_to_string(row), str(row.pk)]
+    return base64.urlsafe_b64encode(json.dumps(position).encode()).decode().rstrip("=")
+
+
+def _build_after_filter(model: type[Model], field: str, descending: bool, cursor: str) -> Q:
+    comparison = "lt" if descending else "gt"
+    last_value, last_id = _decode_cursor(model, field, cursor)
+    if field in {"id", "pk"}:
+        return Q(**{f"id__{comparison}": last_id})
+    return Q(**{f"{field}__{comparison}": last_value}) | Q(**{field: last_value, f"id__{comparison}": last_id})
+
+
+def _decode_cursor(model: type[Model], field: str, cursor: str) -> tuple[Any, Any]:
+    try:
+        raw = base64.urlsafe_b64decode(cursor.encode("ascii") + b"=" * (-len(cursor) % 4))
+        last_value, last_id = json.loads(raw)
+        if "\x00" in last_value or last_id is None:
+            raise ValueError("invalid cursor position")
+        return _get_model_field(model, field).to_python(last_value), model._meta.pk.to_python(last_id)
+    except (ValueError, TypeError, binascii.Error, ValidationError, RecursionError) as error:
+        raise InvalidInputError("after: invalid pagination cursor.", field="after") from error
+
+
+def paginate_list(
+    request: HttpRequest, rows: Iterable[RowT], *, render: Callable[[RowT], ItemT], key: str = "pk"
+) -> Page[ItemT]:
+    """Return a page of ordered in-memory rows. The cursor is the `key` attribute of the last row."""
+    limit = _parse_limit(request.GET.get("limit"), DEFAULT_LIMIT)
+    after = request.GET.get("after")
+    rows = list(rows)
+    index_by_key = {str(getattr(row, key)): index for index, row in enumerate(rows)}
+    if after is not None and after not in index_by_key:
+        raise InvalidInputError("after: invalid pagination cursor.", field="after")
+    remaining_rows = rows[index_by_key[after] + 1 :] if after is not None else rows
+    cursor = str(getattr(remaining_rows[limit - 1], key)) if len(remaining_rows) > limit else None
+    return Page(items=[render(row) for row in remaining_rows[:limit]], next=cursor)

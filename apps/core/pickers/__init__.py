@@ -1,0 +1,1 @@
+"""Pickers: autocomplete fields for finding one person, environment or release among hundreds."""
