@@ -1,8 +1,8 @@
-"""Action handlers for code hosts and issue trackers, and error handling for reads that precede a write."""
+"""The functions that implement one action, and error handling for reads that precede a write."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -14,6 +14,7 @@ from rollback_portal.sdk.contract import (
     Observation,
     Outcome,
     ProviderError,
+    ResolvedParameters,
     Verification,
 )
 from rollback_portal.sdk.http_client import NotSentError
@@ -32,12 +33,16 @@ class PrerequisiteReadError(Exception):
 class ActionHandler:
     """The functions that observe, apply and optionally verify one action.
 
-    `verify` is needed only if the observation alone cannot confirm the effect.
+    `verify` is needed only if the observation alone cannot confirm the effect. `BaseHostingProvider` also calls the
+    other functions, from the `Provider` methods of the same names.
     """
 
     observe: ObserveFunction
     apply: ApplyFunction
     verify: VerifyFunction | None = None
+    resolve_parameters: Callable[[ConnectionConfig, ActionCall], ResolvedParameters] | None = None
+    inverse_of: Callable[[ActionCall, Observation], ActionCall | None] | None = None
+    list_lasting_effects: Callable[[ActionCall], Sequence[str]] | None = None
 
 
 def read_prerequisite(read: Callable[[], T]) -> T:

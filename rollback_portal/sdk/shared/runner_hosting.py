@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
@@ -21,7 +22,6 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
-    Provider,
     ProviderError,
     ResolvedParameters,
 )
@@ -29,21 +29,21 @@ from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError
 from rollback_portal.sdk.outcomes import (
     UNKNOWN_EFFECT_MESSAGE,
-    always_returns_observation,
-    always_returns_outcome,
-    rejected_outcome,
     sanitise_text,
     sanitise_url,
 )
 from rollback_portal.sdk.runners import MAX_JOB_SECONDS, Job, JobKind, JobResult
 from rollback_portal.sdk.shared import runner_jobs
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.hosting.actions import (
     CONFIRM_REPLACED,
     PROMOTE,
     ROLLBACK,
     build_inverse,
+    confirm_drained,
     declare_actions,
 )
+from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 
 READ_TIMEOUT_SECONDS = 20.0
 DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its own time limit
@@ -73,19 +73,22 @@ class TargetStatus:
     blocked_release: str = ""
     pending_release: str = ""
 
+    @property
+    def summary(self) -> str:
+        return f"{self.detail} {self.problem}".strip()
+
     def resolve(self, name: str) -> str:
         """Return the reference of the release that has this reference or alias, or the name if there is none."""
         return next((entry.reference for entry in self.deployments if name in entry.references), name)
 
 
-class RunnerHostingProvider(Provider):
+class RunnerHostingProvider(BaseHostingProvider):
     """Implements hosting and discovery with the `status`, `preflight` and `rollback` jobs of a runner's target."""
 
     runner_kind: JobKind
     requires_runner = True
     address_schemes = ()
     actions = ACTIONS
-    roles = ("hosting",)
     lasting_effects: tuple[str, ...] = ()
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -111,17 +114,26 @@ class RunnerHostingProvider(Provider):
         except ProviderError as error:
             return [Finding.from_error(error, "target")]
         is_healthy = status.current and not status.problem
-        findings = [Finding("ok" if is_healthy else "warning", f"{status.detail} {status.problem}".strip(), "live")]
+        findings = [Finding("ok" if is_healthy else "warning", status.summary, "live")]
         if status.pin:
             findings.append(Finding("warning", status.pin.reason, "hold"))
         count = sum(entry.ready and entry.reference != status.current for entry in status.deployments)
         message = f"Other releases available as rollback targets: {count or 'none yet'}."
         return [*findings, Finding("ok" if count else "warning", message, "targets")]
 
-    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    def get_handler(self, action: str) -> ActionHandler:
+        if action == CONFIRM_REPLACED.name:
+            return ActionHandler(self._observe_drain, self._confirm_drained)
+        return ActionHandler(
+            self._observe_switch,
+            self._run_switch,
+            resolve_parameters=self._review_switch,
+            inverse_of=partial(build_inverse, self.action(action)),
+            list_lasting_effects=lambda call: self.lasting_effects,
+        )
+
+    def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Ask the runner whether it can switch to the release."""
-        if call.action == CONFIRM_REPLACED.name:
-            return ResolvedParameters()
         try:
             data = self._read(access, "preflight", release=call.parameters["deployment"])
         except ProviderError as error:  # nothing is resolved here, and the runner checks again before it starts
@@ -132,31 +144,30 @@ class RunnerHostingProvider(Provider):
         except (TypeError, ValueError):
             return ResolvedParameters(notes=(("warning", "The runner returned an invalid check of the release."),))
 
-    @always_returns_observation
-    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+    def _observe_switch(
+        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
+    ) -> Observation:
         """Compare the current release with the call's. A release with a problem is never the desired state."""
         status = self._fetch_status(access)
         reference = status.resolve(call.parameters["deployment"])
-        summary = f"{status.detail} {status.problem}".strip()
-        if call.action != CONFIRM_REPLACED.name:
-            lifts_hold = call.action == PROMOTE.name and status.blocked_release == reference
-            is_desired = status.current == reference and not status.problem and not lifts_hold
-            identity = {"live": status.current}
-        elif status.current:
-            is_desired, identity = status.current != reference, {}
-        else:
-            return Observation(ObservedState.UNREADABLE, summary)
+        must_lift_hold = call.action == PROMOTE.name and status.blocked_release == reference
+        is_desired = status.current == reference and not status.problem and not must_lift_hold
         state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
-        return Observation(state, summary, identity, as_of=datetime.now(UTC))
+        return Observation(state, status.summary, {"live": status.current}, as_of=datetime.now(UTC))
 
-    @always_returns_outcome
-    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    def _observe_drain(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+        status = self._fetch_status(access)
+        if not status.current:
+            return Observation(ObservedState.UNREADABLE, status.summary)
+        is_running = status.current == status.resolve(call.parameters["deployment"])
+        state = ObservedState.OTHER if is_running else ObservedState.DESIRED
+        return Observation(state, status.summary, as_of=datetime.now(UTC))
+
+    def _confirm_drained(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        return confirm_drained(self.observe(access, call, attempt))
+
+    def _run_switch(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Run the rollback job once and wait for its result."""
-        if call.action == CONFIRM_REPLACED.name:
-            observation = self.observe(access, call, attempt)
-            if observation.state is ObservedState.DESIRED:
-                return Outcome(OutcomeKind.SUCCEEDED, observation.summary)
-            return rejected_outcome(f"The release may still be running. {observation.summary} Nothing was changed.")
         arguments = {"release": call.parameters["deployment"]}
         job = Job(self.runner_kind, _get_target_name(access), "rollback", arguments, False, attempt.deadline_seconds)
         result = runner_jobs.get_runner(access).run(job, attempt)
@@ -175,26 +186,10 @@ class RunnerHostingProvider(Provider):
             seconds = ROLLBACK.timeout_seconds
         return min(seconds, MAX_JOB_SECONDS) + DELIVERY_SECONDS
 
-    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that switches back to the release that was live."""
-        return build_inverse(self.action(call.action), call, baseline)
-
-    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
-        """State what switching the release leaves as it is."""
-        return () if call.action == CONFIRM_REPLACED.name else self.lasting_effects
-
     def deployments(self, access: ConnectionConfig) -> HostedDeployments:
         """Return the releases that the runner lists."""
         deployments = self._fetch_status(access).deployments
         return HostedDeployments(deployments, is_complete=len(deployments) < MAX_RELEASES)
-
-    def live(self, access: ConnectionConfig) -> LiveRelease:
-        """Return the current release, with all others from the same read."""
-        return self.live_and_pinned(access)[0]
-
-    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
-        """Return the hold that blocks the next deployment, if the target reports one."""
-        return self._fetch_status(access).pin
 
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
         """Return the results of `live` and `pinned` from one job."""

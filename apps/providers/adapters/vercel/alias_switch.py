@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import SWITCH_ALIAS
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
@@ -25,6 +24,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 MAX_HOSTNAME_LENGTH = 253
 NO_DEPLOYMENT = "none"
@@ -97,7 +97,7 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     return ActionCall(SWITCH_ALIAS.name, {"alias": call.parameters["alias"], "deployment": previous_id})
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what switching an alias does not change."""
     return (
         "The project's other domains stay on their current deployments.",
@@ -121,4 +121,4 @@ def _classify_error(access: ConnectionConfig, response: Response, alias: str, ta
     return outcomes.append_advice(outcome, ADVICE_BY_ERROR_CODE.get(code, ""))
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)
+HANDLER = ActionHandler(observe, apply, list_lasting_effects=list_lasting_effects, inverse_of=inverse)

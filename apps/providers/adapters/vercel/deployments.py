@@ -10,6 +10,7 @@ from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.pagination import Page
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_DEPLOYMENTS = 100  # enough to choose from; also Vercel's page size limit, and pages may be shorter
@@ -24,11 +25,12 @@ def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
         "state": "READY",
         "limit": MAX_DEPLOYMENTS,
     }
-    rows: list[Any] = []
-    cursor: Any = None
+    rows: list[object] = []
+    cursor: int | None = None
     for _ in range(MAX_PAGES):
-        page, cursor = fetch_deployment_page(access, {**query, "until": cursor})
-        rows += page
+        page = fetch_deployment_page(access, {**query, "until": cursor})
+        rows += page.items
+        cursor = page.next_cursor
         if not cursor or len(rows) >= MAX_DEPLOYMENTS:
             break
     parsed_deployments = [_parse_deployment(row) for row in rows if dig(row, "target") in ("production", None)]
@@ -40,7 +42,7 @@ def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
     return HostedDeployments(tuple(ready_deployments), is_complete=not cursor)
 
 
-def fetch_deployment_page(access: ConnectionConfig, query: Query) -> tuple[list[Any], Any]:
+def fetch_deployment_page(access: ConnectionConfig, query: Query) -> Page[object, int]:
     """Return one page of raw deployments and the `until` cursor of the next page. Raises ProviderError."""
     params = {**query, **get_team_query(access)}
     # Only v6 is known to filter by metadata; the Vercel CLI uses it for that.
@@ -52,7 +54,7 @@ def fetch_deployment_page(access: ConnectionConfig, query: Query) -> tuple[list[
     rows = dig(body, "deployments")
     if not isinstance(rows, list):
         raise API.build_read_error(access, response, "The deployment list")
-    return rows, dig(body, "pagination", "next")
+    return Page(rows, dig(body, "pagination", "next"))
 
 
 _MIN_DATETIME = datetime.min.replace(tzinfo=UTC)

@@ -13,7 +13,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, routing_rules
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import MAINTENANCE_OFF, MAINTENANCE_ON
 from apps.providers.adapters.vercel.client import API
 from apps.providers.adapters.vercel.routing_rules import RoutingRules
@@ -28,6 +27,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.partial_changes import continue_after_change
 
 RULE_NAME = "Maintenance (rollback portal)"
@@ -122,7 +122,7 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     )
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what maintenance mode does not stop."""
     return (
         "Cron jobs, queues and any other work that bypasses the project's domains keep running.",
@@ -246,4 +246,4 @@ def _build_rule(call: ActionCall) -> dict[str, Any]:
     }
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)
+HANDLER = ActionHandler(observe, apply, list_lasting_effects=list_lasting_effects, inverse_of=inverse)

@@ -11,6 +11,7 @@ from apps.providers.adapters.vercel import production_state
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.contract import (
     ActionCall,
+    AttemptContext,
     ConnectionConfig,
     Observation,
     ObservedState,
@@ -76,7 +77,9 @@ def append_advice(outcome: Outcome, advice: str) -> Outcome:
     return replace(outcome, message=f"{outcome.message} {advice}") if advice else outcome
 
 
-def verify_switch(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
+def verify_switch(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
     """Convert an observation into a verification with one reading per production alias."""
     target = call.parameters["deployment"]
     deployments_by_alias = {

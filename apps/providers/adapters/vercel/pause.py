@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes, production_state
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import PAUSE, UNPAUSE
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.contract import (
@@ -23,6 +22,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 INVERSE_ACTIONS = {PAUSE.name: UNPAUSE.name, UNPAUSE.name: PAUSE.name}
 
@@ -59,11 +59,11 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     return ActionCall(INVERSE_ACTIONS[call.action], {}) if was_paused is (call.action != PAUSE.name) else None
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """Describe how pausing or unpausing affects new releases."""
     if call.action == PAUSE.name:
         return ("While the project is paused, new releases are built but do not go live.",)
     return ("Resuming turns auto-promotion on, even if a rollback or a setting had turned it off before the pause.",)
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)
+HANDLER = ActionHandler(observe, apply, list_lasting_effects=list_lasting_effects, inverse_of=inverse)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, production_state, rolling_release
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import CUT_OFF_PAGES, HOLD_RELEASES, PROMOTE, PROMOTE_BUILD, ROLLBACK
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
@@ -22,10 +22,20 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
 )
 from rollback_portal.sdk.outcomes import continue_later_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler
+from rollback_portal.sdk.shared.hosting.actions import build_inverse
 
 STAGE_START_WAIT_SECONDS = 2.0
 MAX_REASON_LENGTH = 250  # Vercel's limit for the rollback description
-INVERSE_ACTIONS = {action.name: action.inverse for action in (ROLLBACK, PROMOTE, PROMOTE_BUILD)}
+SWITCHES = {action.name: action for action in (ROLLBACK, PROMOTE, PROMOTE_BUILD)}
+
+
+@dataclass(frozen=True)
+class RolloutState:
+    """Whether the project uses rolling releases, and the canary deployment of the active one."""
+
+    has_stages: bool = False
+    canary_id: str = ""
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
@@ -68,36 +78,30 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     During a rolling release the aliases stay on the old deployment while visitors get the new one, so a rollback to the
     old one is complete only when no rolling release is active.
     """
-    production, wanted_id = production_state.fetch_production(access), call.parameters["deployment"]
-    readings = dict(production.live.addresses) or {"production": production.live.reference}
-    if not production.live.reference and not production.live.addresses:
+    production = production_state.fetch_production(access)
+    live = production.live
+    target_id = call.parameters["deployment"]
+    if not live.reference and not live.addresses:
         return Observation(ObservedState.UNREADABLE, "Vercel did not report which deployment is live.")
-    if moving_to := production.live.moving_to:
-        readings["moving to"] = moving_to
-        return Observation(
-            ObservedState.OTHER,
-            f"Vercel is switching production to {moving_to}.",
-            {"live": f"moving to {moving_to}"},
-            readings,
-            datetime.now(UTC),
-            in_progress=moving_to == wanted_id,
-        )
-    live_id = production.live.reference or f"mixed: {', '.join(sorted(set(production.live.addresses.values())))}"
-    state = ObservedState.DESIRED if live_id == wanted_id else ObservedState.OTHER
-    summary = f"Production is serving {live_id} (source: {production.live.source})."
-    if call.action == PROMOTE.name and live_id == wanted_id and production.pinned:
-        text = f"Production is serving {live_id}, but releases are blocked (auto-promotion is off)."
-        return Observation(
-            ObservedState.OTHER,
-            text,
-            {"live": live_id, "pinned": production.pinned.reference},
-            readings,
-            datetime.now(UTC),
-        )
-    if call.action == ROLLBACK.name and live_id == wanted_id and (release := rolling_release.fetch_active(access)):
+    readings = dict(live.addresses) or {"production": live.reference}
+    now = datetime.now(UTC)
+    if live.moving_to:
+        readings["moving to"] = live.moving_to
+        summary = f"Vercel is switching production to {live.moving_to}."
+        identity = {"live": f"moving to {live.moving_to}"}
+        return Observation(ObservedState.OTHER, summary, identity, readings, now, live.moving_to == target_id)
+    live_id = live.reference or f"mixed: {', '.join(sorted(set(live.addresses.values())))}"
+    summary = f"Production is serving {live_id} (source: {live.source})."
+    if live_id != target_id:
+        is_converging = not live.reference and production.is_converging_on(target_id)
+        return Observation(ObservedState.OTHER, summary, {"live": live_id}, readings, now, in_progress=is_converging)
+    if call.action == PROMOTE.name and production.pinned:
+        summary = f"Production is serving {live_id}, but releases are blocked (auto-promotion is off)."
+        identity = {"live": live_id, "pinned": production.pinned.reference}
+        return Observation(ObservedState.OTHER, summary, identity, readings, now)
+    if call.action == ROLLBACK.name and (release := rolling_release.fetch_active(access)):
         return _observe_active_rollout(live_id, release, readings)
-    is_converging = not production.live.reference and production.is_converging_on(wanted_id)
-    return Observation(state, summary, {"live": live_id}, readings, datetime.now(UTC), in_progress=is_converging)
+    return Observation(ObservedState.DESIRED, summary, {"live": live_id}, readings, now)
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -108,13 +112,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
         query = {"description": attempt.reason[:MAX_REASON_LENGTH], **client.get_team_query(access)}
         response = API.mutate(access, attempt, "POST", f"/v1/projects/{project_id}/rollback/{target}", query)
         return outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
-    has_stages, canary_id = _get_rollout_state(access)
-    if canary_id == target:
+    rollout = _fetch_rollout_state(access)
+    if rollout.canary_id == target:
         return rolling_release.complete(access, attempt, target)
     path = f"/v10/projects/{project_id}/promote/{target}"
     response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body={})
     outcome = outcomes.classify_switch_response(response, API.extract_error_text(access, response), call)
-    if not has_stages or response.status != 201:
+    if not rollout.has_stages or response.status != 201:
         return outcome
     text = f"{outcome.message} This starts a rolling release, which the next attempt completes."
     return continue_later_outcome(text, response, STAGE_START_WAIT_SECONDS)
@@ -122,14 +126,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 
 def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that makes the baseline deployment live again."""
-    previous_id = str(baseline.identity.get("live", ""))
     # A value with a space ("moving to …", "mixed: …") describes a state and is not a deployment ID.
-    if not previous_id or " " in previous_id or previous_id == call.parameters.get("deployment"):
+    if " " in baseline.identity.get("live", ""):
         return None
-    return ActionCall(INVERSE_ACTIONS[call.action], {"deployment": previous_id})
+    return build_inverse(SWITCHES[call.action], call, baseline)
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what switching production does not revert."""
     caveats = [
         "The deployment keeps the environment variables it was built with.",
@@ -143,14 +146,15 @@ def list_caveats(call: ActionCall) -> Sequence[str]:
     return tuple(caveats)
 
 
-def _get_rollout_state(access: ConnectionConfig) -> tuple[bool, str]:
-    """Return whether the project uses staged releases, and the current canary deployment ID."""
+def _fetch_rollout_state(access: ConnectionConfig) -> RolloutState:
     try:
         if not production_state.fetch_production(access).stages:
-            return False, ""
-        return True, rolling_release.get_canary_id(rolling_release.fetch_active(access))
+            return RolloutState()
+        return RolloutState(
+            has_stages=True, canary_id=rolling_release.get_canary_id(rolling_release.fetch_active(access))
+        )
     except ProviderError:
-        return False, ""  # a rollout started by the promotion is observed later
+        return RolloutState()  # a rollout started by the promotion is observed later
 
 
 def _observe_active_rollout(live_id: str, release: Any, readings: dict[str, str]) -> Observation:
@@ -168,4 +172,4 @@ def _observe_active_rollout(live_id: str, release: Any, readings: dict[str, str]
     )
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, outcomes.verify_switch, inverse, resolve_parameters)
+HANDLER = ActionHandler(observe, apply, outcomes.verify_switch, resolve_parameters, inverse, list_lasting_effects)

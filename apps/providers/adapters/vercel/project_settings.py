@@ -15,7 +15,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, production_state
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
@@ -28,6 +27,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 AUTO_ASSIGN_FIELD, SKEW_BOUNDARY_FIELD = "autoAssignCustomDomains", "skewProtectionBoundaryAt"
 
@@ -107,13 +107,15 @@ def _fetch_created_ms(access: ConnectionConfig, deployment: str) -> int:
     return int(created_ms)
 
 
-def _list_hold_caveats(call: ActionCall) -> Sequence[str]:
+def _list_hold_effects(call: ActionCall) -> Sequence[str]:
     return ("New releases are still built, but each must be promoted manually.",)
 
 
-def _list_cut_off_caveats(call: ActionCall) -> Sequence[str]:
+def _list_drain_effects(call: ActionCall) -> Sequence[str]:
     return ("Unsaved form input in active sessions is lost if the live version does not support the form.",)
 
 
-HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, _list_hold_caveats)
-CUT_OFF_PAGES_HANDLER = ActionHandler(observe_skew_protection, set_skew_boundary, _list_cut_off_caveats)
+HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, list_lasting_effects=_list_hold_effects)
+CUT_OFF_PAGES_HANDLER = ActionHandler(
+    observe_skew_protection, set_skew_boundary, list_lasting_effects=_list_drain_effects
+)

@@ -25,7 +25,6 @@ from apps.providers.adapters.vercel import (
     visitors,
 )
 from apps.providers.adapters.vercel import deployments as past_deployments
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
@@ -34,19 +33,13 @@ from rollback_portal.sdk.capabilities.variables import Variable
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
     ActionCall,
-    AttemptContext,
     CheckResult,
     ConnectionConfig,
     Field,
     Finding,
-    Observation,
-    Outcome,
-    Provider,
-    ResolvedParameters,
-    Verification,
-    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler
+from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 DASHBOARD_PAGES = {
@@ -78,7 +71,7 @@ HANDLERS: Mapping[str, ActionHandler] = {
 }
 
 
-class Vercel(Provider):
+class Vercel(BaseHostingProvider):
     """Adapter for Vercel projects. Also provides hosting, pin, environment variable and discovery support."""
 
     slug = "vercel"
@@ -112,7 +105,6 @@ class Vercel(Provider):
     hook = WebhookScheme("x-vercel-signature", "sha1", identity=("id",), event=("type",))
     actions = actions.ACTIONS
     checks = (variable_check.VARIABLES_UNCHANGED, replacement_check.REPLACED, visitors.VISITORS, visitors.PAGE_VIEWS)
-    roles = ("hosting",)
     support = "https://vercel.com/help"
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
@@ -128,9 +120,8 @@ class Vercel(Provider):
             return (error,)
         return errors
 
-    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Resolve the parameters and warnings that depend on Vercel's current state. Raises ProviderError."""
-        return HANDLERS[call.action].resolve_parameters(access, call)
+    def get_handler(self, action: str) -> ActionHandler:
+        return HANDLERS[action]
 
     def discover_resources(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """Return the projects that the token can access. Raises ProviderError."""
@@ -144,45 +135,21 @@ class Vercel(Provider):
         """Return the latest successfully built production deployments. Raises ProviderError."""
         return past_deployments.list_ready_deployments(access)
 
-    def live(self, access: ConnectionConfig) -> LiveRelease:
-        """Return what production serves now. Raises ProviderError."""
-        return self.live_and_pinned(access)[0]
-
-    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
-        """Return the pin that holds production on an older release, or None. Raises ProviderError."""
-        return production_state.fetch_production(access).pinned
-
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
         """Return the live deployment and the pin from a single project read. Raises ProviderError."""
         production = production_state.fetch_production(access)
-        canary, shares = rolling_release.canary_and_shares(access)
-        return replace(
+        traffic = rolling_release.fetch_traffic(access)
+        live = replace(
             production.live,
-            moving_to=production.live.moving_to or canary,
-            shares=shares,
+            moving_to=production.live.moving_to or traffic.canary_id,
+            shares=traffic.shares,
             by_hand=production.manual_promotion,
-        ), production.pinned
+        )
+        return live, production.pinned
 
     def variables(self, access: ConnectionConfig, key: bytes, deployment: str = "") -> Sequence[Variable]:
         """Return the current production variables, or a deployment's, sorted by name. Raises ProviderError."""
         return variables.fetch_snapshot(access, key, deployment)
-
-    @always_returns_observation
-    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Observe the state that the call targets."""
-        return HANDLERS[call.action].observe(access, call, attempt)
-
-    @always_returns_outcome
-    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Send the request. Success means that Vercel accepted it, not that it has taken effect."""
-        return HANDLERS[call.action].apply(access, call, attempt)
-
-    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Verify the effect, with one reading per alias or other resource that must change."""
-        observation = self.observe(access, call, attempt)
-        if observation.cause:
-            return Verification(VerificationStatus.NOT_YET, observation.summary, cause=observation.cause)
-        return HANDLERS[call.action].verify(access, call, observation)
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
@@ -192,10 +159,6 @@ class Vercel(Provider):
         check_module = replacement_check if call.action == replacement_check.REPLACED.name else variable_check
         return check_module.run_check(access, call)
 
-    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that restores the baseline."""
-        return HANDLERS[call.action].inverse(call, baseline)
-
     def link(self, access: ConnectionConfig, call: ActionCall) -> str:
         """Return the dashboard URL for the action. Vercel prompts for the project, as its URLs use names."""
         if access.base_url not in ("", self.default_base_url):
@@ -203,7 +166,3 @@ class Vercel(Provider):
         return (
             f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{DASHBOARD_PAGES.get(call.action, 'deployments')}"
         )
-
-    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
-        """List what the call does not revert."""
-        return HANDLERS[call.action].list_caveats(call)

@@ -15,7 +15,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, production_switch
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import BUILD, PROMOTE, PROMOTE_BUILD, REDEPLOY
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
@@ -33,6 +32,8 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler
+from rollback_portal.sdk.shared.hosting.base import verify_from_observation
 
 STEP_META_KEY = "rollbackPortalStep"  # metadata keys for the step marker and the run name
 RUN_META_KEY = "rollbackPortalRun"
@@ -115,11 +116,13 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence=evidence, external_url=inspector_url)
 
 
-def verify(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
+def verify(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
     """Verify that the build is ready and, unless it is held back, that all production aliases serve it."""
     deployment_id, state = str(observation.readings.get("deployment", "")), str(observation.readings.get("state", ""))
     if observation.state is not ObservedState.DESIRED:
-        return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
+        return verify_from_observation(observation)
     if state in FAILED_STATES:
         text = (
             f"Build {deployment_id} ended with status {state}. Production was not changed. See the build logs in "
@@ -139,7 +142,7 @@ def verify(access: ConnectionConfig, call: ActionCall, observation: Observation)
     return _verify_live(production, deployment_id, str(observation.readings.get("error", "")))
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what a new build does not change."""
     if call.action == BUILD.name:
         return ()
@@ -214,7 +217,7 @@ def _get_alias_error(deployment: Any) -> str:
 def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> Any:
     """Return the latest deployment whose metadata `key` equals `marker`, or None. Raises ProviderError."""
     query = {"projectId": access.settings.get("project_id"), f"meta-{key}": marker, "limit": 20}
-    rows, _ = deployments.fetch_deployment_page(access, query)
+    rows = deployments.fetch_deployment_page(access, query).items
     matches = [row for row in rows if dig(row, "meta", key) == marker]
     return matches[0] if matches else None
 
@@ -239,11 +242,13 @@ def promote_build(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
     )
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, verify, resolve_parameters=resolve_parameters)
+HANDLER = ActionHandler(
+    observe, apply, verify, list_lasting_effects=list_lasting_effects, resolve_parameters=resolve_parameters
+)
 PROMOTION_HANDLER = ActionHandler(
     observe_promotion,
     promote_build,
-    production_switch.list_caveats,
-    inverse=production_switch.inverse,
+    list_lasting_effects=production_switch.list_lasting_effects,
+    inverse_of=production_switch.inverse,
     resolve_parameters=production_switch.resolve_parameters,
 )

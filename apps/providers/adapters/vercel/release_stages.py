@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes, production_state, production_switch, rolling_release
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import (
     CONTINUE_ROLLING_RELEASE,
     FINISH_ROLLING_RELEASE,
@@ -32,6 +31,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
 )
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
@@ -59,23 +59,29 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
 
 def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe the progress of the release. Raises ProviderError."""
-    target_id, release = call.parameters.get("deployment") or "", rolling_release.fetch_active(access)
-    canary_id, percent = rolling_release.get_canary_id(release), rolling_release.get_canary_percent(release)
-    if release and (not target_id or target_id == canary_id):
+    target_id = call.parameters.get("deployment") or ""
+    release = rolling_release.fetch_active(access)
+    canary_id = rolling_release.get_canary_id(release)
+    if release and target_id in ("", canary_id):
+        percent = rolling_release.get_canary_percent(release)
         text = f"A rolling release is sending {percent:g}% of traffic to {canary_id or 'the new deployment'}."
-        # Without a target percentage, 101 ensures that the stage never counts as reached.
-        stage_reached = call.action == CONTINUE_ROLLING_RELEASE.name and percent >= float(
-            call.parameters.get("percent") or 101
-        )
-        state = ObservedState.DESIRED if stage_reached else ObservedState.OTHER
+        state = ObservedState.DESIRED if _is_stage_reached(call, percent) else ObservedState.OTHER
         return Observation(state, text, {"brings": canary_id}, {"percent": percent}, datetime.now(UTC))
     live_id = production_state.fetch_production(access).live.reference
     text = f"No rolling release to {target_id or 'another deployment'} is in progress. Production is serving {live_id}."
-    is_stopped = call.action == STOP_ROLLING_RELEASE.name and (not target_id or live_id != target_id)
-    is_done = is_stopped or (call.action != STOP_ROLLING_RELEASE.name and live_id == target_id)
-    return Observation(
-        ObservedState.DESIRED if is_done else ObservedState.OTHER, text, {"brings": target_id}, as_of=datetime.now(UTC)
-    )
+    if call.action == STOP_ROLLING_RELEASE.name:
+        is_done = not target_id or live_id != target_id
+    else:
+        is_done = live_id == target_id
+    state = ObservedState.DESIRED if is_done else ObservedState.OTHER
+    return Observation(state, text, {"brings": target_id}, as_of=datetime.now(UTC))
+
+
+def _is_stage_reached(call: ActionCall, percent: float) -> bool:
+    target_percent = call.parameters.get("percent")
+    if call.action != CONTINUE_ROLLING_RELEASE.name or not target_percent:
+        return False
+    return percent >= float(target_percent)
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -106,7 +112,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     return Outcome(OutcomeKind.SUCCEEDED, f"Advanced {canary_id} to the next stage.", status=response.status)
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what the step does not change."""
     if call.action != STOP_ROLLING_RELEASE.name:
         return ("Databases, queues and files are not affected. Vercel only shifts traffic.",)
@@ -116,4 +122,6 @@ def list_caveats(call: ActionCall) -> Sequence[str]:
     )
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, resolve_parameters=resolve_parameters)
+HANDLER = ActionHandler(
+    observe, apply, list_lasting_effects=list_lasting_effects, resolve_parameters=resolve_parameters
+)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes
@@ -10,7 +11,15 @@ from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outco
 from rollback_portal.sdk.outcomes import dig
 
 
-def fetch_active(access: ConnectionConfig) -> Any:
+@dataclass(frozen=True)
+class Traffic:
+    """The canary deployment of a rolling release, and each deployment's traffic in percent."""
+
+    canary_id: str = ""
+    shares: dict[str, float] = field(default_factory=dict)
+
+
+def fetch_active(access: ConnectionConfig) -> object:
     """Return Vercel's active rolling release object, or None. Raises ProviderError.
 
     Not every plan has rolling releases, so an unavailable endpoint means that none is active.
@@ -50,16 +59,15 @@ def complete(access: ConnectionConfig, attempt: AttemptContext, deployment: str)
     return Outcome(OutcomeKind.SUCCEEDED, f"Vercel is sending all traffic to {deployment}.", status=response.status)
 
 
-def canary_and_shares(access: ConnectionConfig) -> tuple[str, dict[str, float]]:
-    """Return the canary deployment and each deployment's traffic in percent.
-
-    Both are empty if no rolling release is active or it cannot be read.
-    """
+def fetch_traffic(access: ConnectionConfig) -> Traffic:
+    """Return the traffic split, which is empty if no rolling release is active or it cannot be read."""
     try:
         release = fetch_active(access)
     except ProviderError:
-        return "", {}
+        return Traffic()
     previous_id = client.get_deployment_id(dig(release, "currentDeployment"))
-    canary_id, percent = get_canary_id(release), get_canary_percent(release)
-    shares = {previous_id: 100 - percent, canary_id: percent} if previous_id and canary_id and percent else {}
-    return canary_id, shares
+    canary_id = get_canary_id(release)
+    percent = get_canary_percent(release)
+    if previous_id and canary_id and percent:
+        return Traffic(canary_id, {previous_id: 100 - percent, canary_id: percent})
+    return Traffic(canary_id)

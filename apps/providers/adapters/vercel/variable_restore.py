@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, variables
-from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import RESTORE_VARIABLE
 from apps.providers.adapters.vercel.client import API
 from apps.providers.adapters.vercel.variables import PRODUCTION, ProjectVariable
@@ -34,6 +33,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler
 
 SAME_AS_READING = "as in"
 MAX_BUILDS_SEARCHED = 10  # newest first; one request each
@@ -171,7 +171,7 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     return ActionCall(RESTORE_VARIABLE.name, {"variable": call.parameters["variable"], "deployment": source})
 
 
-def list_caveats(call: ActionCall) -> Sequence[str]:
+def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     """List what changing a variable does not affect."""
     return (
         "Existing deployments keep the value they were built with until you redeploy.",
@@ -304,4 +304,6 @@ def _classify_success_response(response: Response, name: str, operation: str, se
     )
 
 
-HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse, resolve_parameters=resolve_parameters)
+HANDLER = ActionHandler(
+    observe, apply, list_lasting_effects=list_lasting_effects, inverse_of=inverse, resolve_parameters=resolve_parameters
+)

@@ -10,10 +10,14 @@ from rollback_portal.sdk.contract import (
     ActionCall,
     IdempotencyClass,
     Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
     Parameter,
     Reversibility,
     Risk,
 )
+from rollback_portal.sdk.outcomes import rejected_outcome
 
 DEPLOYMENT = Parameter("deployment", "Release", help="The provider's ID of the release.")
 ROLLBACK = Action(
@@ -74,6 +78,13 @@ def declare_actions(
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:
     """Return the call that switches back to the release that was live, or None if there is nothing to undo."""
     previous = baseline.identity.get("live")
-    if not action.inverse or not previous or previous == call.parameters["deployment"]:
+    if not action.inverse or not previous or previous == call.parameters.get("deployment"):
         return None
     return ActionCall(action.inverse, {"deployment": previous})
+
+
+def confirm_drained(observation: Observation) -> Outcome:
+    """Return the outcome of draining a release on a host that stops replaced releases itself. Sends nothing."""
+    if observation.state is ObservedState.DESIRED:
+        return Outcome(OutcomeKind.SUCCEEDED, observation.summary)
+    return rejected_outcome(f"The release may still get traffic. {observation.summary} Nothing was changed.")

@@ -6,11 +6,11 @@ from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any, Generic
+from typing import Generic, TypeVar
 
 from rollback_portal.sdk.api_client import ApiClient
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
-from rollback_portal.sdk.capabilities.hosting import HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -20,7 +20,6 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
-    Provider,
     ProviderError,
     ResolvedParameters,
     Verification,
@@ -28,16 +27,16 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import InvalidResponseError, Response
 from rollback_portal.sdk.outcomes import (
-    always_returns_observation,
-    always_returns_outcome,
     classify_error_response,
-    rejected_outcome,
     sanitise_text,
 )
-from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError, read_prerequisite
+from rollback_portal.sdk.shared.action_handler import ActionHandler, PrerequisiteReadError, read_prerequisite
 from rollback_portal.sdk.shared.hosting import actions
+from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider, verify_from_observation
 from rollback_portal.sdk.shared.hosting.changes import ChangeSender
-from rollback_portal.sdk.shared.hosting.state import Goal, HostState, ResourceT
+from rollback_portal.sdk.shared.hosting.state import Goal, HostState
+
+ResourceT = TypeVar("ResourceT")
 
 SWITCHES = (actions.ROLLBACK.name, actions.PROMOTE.name)
 MALFORMED_RESPONSE_ERRORS = (KeyError, IndexError, TypeError, AttributeError, ValueError)
@@ -47,13 +46,12 @@ class UnavailableReleaseError(ProviderError):
     """The host cannot serve the release that a call names."""
 
 
-class HostingProvider(Provider, Generic[ResourceT]):
+class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
     """A hosting provider. Subclasses declare the attributes below, and implement the three abstract methods."""
 
     api: ApiClient
     restores: str  # a sentence for the plan: what comes back with a release
     lasting_effects: tuple[str, ...] = ()  # sentences: what a rollback leaves as it is
-    roles: tuple[str, ...] = ("hosting",)
 
     @abstractmethod
     def list_projects(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
@@ -103,14 +101,6 @@ class HostingProvider(Provider, Generic[ResourceT]):
         state = self._fetch_state(access)
         return HostedDeployments(state.releases, state.is_complete)
 
-    def live(self, access: ConnectionConfig) -> LiveRelease:
-        """Return what serves, and what is being rolled out."""
-        return self.live_and_pinned(access)[0]
-
-    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
-        """Return the pin, if one keeps a newer release from going live."""
-        return self.live_and_pinned(access)[1]
-
     def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
         """Return both from one read. A hold on the newest release is manual promotion rather than a pin."""
         state = self._fetch_state(access)
@@ -139,22 +129,24 @@ class HostingProvider(Provider, Generic[ResourceT]):
             findings = self.check_access(access, state)
         except ProviderError as error:
             findings = [Finding("warning", f"The permissions could not be checked. {error}", "scopes")]
-        is_steady = state.live and state.live == state.desired and not state.is_rolling_out and not state.problem
-        count = sum(
-            release.ready and release.is_candidate is not False and release.reference != state.live
-            for release in state.releases
-        )
+        count = sum(_is_usable(release) and release.reference != state.live for release in state.releases)
         targets = f"Other releases available as rollback targets: {count or 'none'}."
         return [
-            Finding("ok" if is_steady else "warning", f"Authenticated. {state.describe()}", "live"),
+            Finding("ok" if state.is_steady else "warning", f"Authenticated. {state.describe()}", "live"),
             *findings,
             Finding("ok" if count else "warning", targets, "targets"),
         ]
 
-    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    def get_handler(self, action: str) -> ActionHandler:
+        handler = ActionHandler(self._observe_state, self._apply_change, _verify_rollout, inverse_of=self._invert)
+        if action not in SWITCHES:
+            return handler
+        return replace(
+            handler, resolve_parameters=self._review_switch, list_lasting_effects=lambda call: self.lasting_effects
+        )
+
+    def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Tell approvers what the switch restores, and reject a release that the host cannot serve."""
-        if call.action not in SWITCHES:
-            return ResolvedParameters()
         state = self._fetch_state(access)
         try:
             goal = self._get_goal(state, call)
@@ -170,40 +162,23 @@ class HostingProvider(Provider, Generic[ResourceT]):
             notes.append(("warning", f"{state.describe()} This step ends the split."))
         return replace(review, notes=(*notes, *review.notes))
 
-    @always_returns_observation
-    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Compare the host's state with the call's goal."""
+    def _observe_state(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
         return self._compare(self._fetch_state(access), call)
 
-    @always_returns_outcome
-    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    def _apply_change(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Read the state, then send the requests that are still needed."""
         try:
             state = read_prerequisite(lambda: self._fetch_state(access))
             if call.action == actions.CONFIRM_REPLACED.name:
-                return self._confirm_replaced(state, call)
-            goal, changes = self._get_goal(state, call), ChangeSender(self.api, access, attempt, self.classify_error)
+                return actions.confirm_drained(self._compare(state, call))
+            goal = self._get_goal(state, call)
+            changes = ChangeSender(self.api, access, attempt, self.classify_error)
             return changes.run(lambda: self.switch(access, state, goal, changes))
         except PrerequisiteReadError as error:
             return Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True)
 
-    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Follow the rollout until the release serves all traffic, or the host reports that it failed."""
-        observation = self.observe(access, call, attempt)
-        if failure := observation.readings.get("failure"):
-            return Verification(VerificationStatus.VIOLATED, failure, (("failed", failure),))
-        if observation.state is ObservedState.DESIRED:
-            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
-        readings = (("running", observation.summary),)
-        return Verification(VerificationStatus.NOT_YET, observation.summary, readings, cause=observation.cause)
-
-    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
-        """Return the call that switches back to the release that was live."""
+    def _invert(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
         return actions.build_inverse(self.action(call.action), call, baseline)
-
-    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
-        """State what switching the release leaves as it is."""
-        return self.lasting_effects if call.action in SWITCHES else ()
 
     def _fetch_state(self, access: ConnectionConfig) -> HostState[ResourceT]:
         try:
@@ -223,45 +198,33 @@ class HostingProvider(Provider, Generic[ResourceT]):
         if release is None:
             label = f"the release {sanitise_text(reference)}" if reference else "a single release for all traffic"
             raise UnavailableReleaseError(f"{self.name} does not list {label}.")
-        is_usable = release.ready and release.is_candidate is not False
-        if not is_usable and release.reference not in (state.live, state.desired):
+        if not _is_usable(release) and release.reference not in (state.live, state.desired):
             raise UnavailableReleaseError(f"{self.name} cannot serve {state.get_label(reference)} again.")
         return Goal(call.action, release, self.should_hold(state, call.action, release.reference), call.parameters)
 
     def _compare(self, state: HostState[ResourceT], call: ActionCall) -> Observation:
-        readings: dict[str, str] = {}
-        identity: Mapping[str, Any]
-        is_partial = False
-        reference = call.parameters.get("deployment", "")
-        reference = release.reference if (release := state.find(reference)) else reference
+        """Compare the host's state with the call's goal."""
         if call.action == actions.HOLD_RELEASES.name:
-            is_reached, in_progress, identity = state.is_held, False, {"held": state.is_held}
-        elif call.action == actions.CONFIRM_REPLACED.name:
-            is_reached = bool(state.shares) and reference not in state.shares
-            in_progress, identity = False, {"serves": reference in state.shares}
-        else:
-            hold = self.should_hold(state, call.action, reference)
-            goal = Goal(call.action, release, hold, call.parameters) if release else None
-            is_reached = goal is not None and goal.is_reached(state)
-            in_progress = goal is not None and goal.is_requested(state) and state.is_rolling_out
-            is_partial = goal is not None and goal.is_requested(state) and not is_reached and not in_progress
-            identity = {"live": state.desired} if state.desired else {"split": sorted(state.shares)}
-            if failure := state.failures.get(reference):
-                outcome = (
-                    ""
-                    if state.desired == reference
-                    else f"The rollout of {state.get_label(reference)} failed. {failure} "
-                )
-                readings["failure"] = f"{outcome}{state.describe()}"
-        observed = ObservedState.DESIRED if is_reached else ObservedState.OTHER
-        return Observation(
-            observed, state.describe(), identity, readings, datetime.now(UTC), in_progress, is_partial=is_partial
-        )
+            return _build_observation(state, {"held": state.is_held}, is_desired=state.is_held)
+        reference = state.resolve(call.parameters.get("deployment", ""))
+        if call.action == actions.CONFIRM_REPLACED.name:
+            is_serving = reference in state.shares
+            return _build_observation(state, {"serves": is_serving}, is_desired=bool(state.shares) and not is_serving)
+        return self._compare_switch(state, call, reference)
 
-    def _confirm_replaced(self, state: HostState[ResourceT], call: ActionCall) -> Outcome:
-        if self._compare(state, call).state is ObservedState.DESIRED:
-            return Outcome(OutcomeKind.SUCCEEDED, state.describe())
-        return rejected_outcome(f"The release may still get traffic. {state.describe()} Nothing was changed.")
+    def _compare_switch(self, state: HostState[ResourceT], call: ActionCall, reference: str) -> Observation:
+        is_requested = is_reached = False
+        if release := state.find(reference):
+            goal = Goal(call.action, release, self.should_hold(state, call.action, reference), call.parameters)
+            is_requested = goal.is_requested(state)
+            is_reached = goal.is_reached(state)
+        identity = {"live": state.desired} if state.desired else {"split": sorted(state.shares)}
+        return replace(
+            _build_observation(state, identity, is_desired=is_reached),
+            readings=_get_failure_readings(state, reference),
+            in_progress=is_requested and state.is_rolling_out,
+            is_partial=is_requested and not is_reached and not state.is_rolling_out,
+        )
 
     def _describe_next_release(self, goal: Goal) -> str:
         if goal.hold:
@@ -269,3 +232,30 @@ class HostingProvider(Provider, Generic[ResourceT]):
         if self.pins and goal.action == actions.PROMOTE.name:
             return "New releases will go live automatically again."
         return f"{self.name} does not hold new releases, so the next deployment replaces {goal.label}."
+
+
+def _is_usable(release: HostedDeployment) -> bool:
+    return release.ready and release.is_candidate is not False
+
+
+def _build_observation(state: HostState[object], identity: Mapping[str, object], *, is_desired: bool) -> Observation:
+    observed = ObservedState.DESIRED if is_desired else ObservedState.OTHER
+    return Observation(observed, state.describe(), identity, as_of=datetime.now(UTC))
+
+
+def _get_failure_readings(state: HostState[object], reference: str) -> dict[str, str]:
+    failure = state.failures.get(reference)
+    if not failure:
+        return {}
+    if state.desired == reference:  # the description already includes the failure
+        return {"failure": state.describe()}
+    return {"failure": f"The rollout of {state.get_label(reference)} failed. {failure} {state.describe()}"}
+
+
+def _verify_rollout(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
+) -> Verification:
+    """Follow the rollout until the release serves all traffic, or the host reports that it failed."""
+    if failure := observation.readings.get("failure"):
+        return Verification(VerificationStatus.VIOLATED, failure, (("failed", failure),))
+    return verify_from_observation(observation)

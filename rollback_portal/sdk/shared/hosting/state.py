@@ -8,11 +8,11 @@ from typing import Any, Generic, TypeVar
 
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
-ResourceT = TypeVar("ResourceT")
+ResourceT_co = TypeVar("ResourceT_co", covariant=True)
 
 
 @dataclass(frozen=True)
-class HostState(Generic[ResourceT]):
+class HostState(Generic[ResourceT_co]):
     """A host's releases, and which of them it serves and is configured to serve.
 
     - `releases`: newest first. If a rollback creates a copy of a release, the copy's ID is an alias of the original.
@@ -29,7 +29,7 @@ class HostState(Generic[ResourceT]):
     releases: tuple[HostedDeployment, ...]
     serving: Mapping[str, float]
     desired: str
-    resource: ResourceT = field(repr=False)
+    resource: ResourceT_co = field(repr=False)
     is_rolling_out: bool = False
     failures: Mapping[str, str] = field(default_factory=dict)
     problem: str = ""
@@ -45,6 +45,17 @@ class HostState(Generic[ResourceT]):
     def live(self) -> str:
         """The release that serves all traffic, or ""."""
         return next(iter(self.shares)) if len(self.shares) == 1 else ""
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether the desired release serves all traffic and is healthy, with no rollout in progress."""
+        is_desired_live = bool(self.live) and self.live == self.desired
+        return is_desired_live and not self.is_rolling_out and not self.problem
+
+    def resolve(self, reference: str) -> str:
+        """Return the canonical reference for a reference or alias. An unknown one is returned unchanged."""
+        release = self.find(reference)
+        return release.reference if release else reference
 
     def find(self, reference: str) -> HostedDeployment | None:
         """Return the release with this reference or alias."""
@@ -88,11 +99,11 @@ class Goal:
         """The release's name in messages."""
         return self.release.version or self.release.reference
 
-    def is_requested(self, state: HostState[Any]) -> bool:
+    def is_requested(self, state: HostState[object]) -> bool:
         """Return True if the host has accepted the release, so that requesting it again would only repeat work."""
         is_under_way = state.is_rolling_out or (state.live == self.reference and not state.problem)
         return state.desired == self.reference and self.reference not in state.failures and is_under_way
 
-    def is_reached(self, state: HostState[Any]) -> bool:
+    def is_reached(self, state: HostState[object]) -> bool:
         """Return True if the rollout is complete and healthy, and the hold is as wanted."""
         return self.is_requested(state) and not state.is_rolling_out and state.is_held == self.hold
